@@ -109,7 +109,11 @@ async function migrateInPool(
     skipBlocked: name !== 'cut-over',
     isRereading: manifests.get(name)?.hasLostRows === true,
   });
+  const escrowLacksConsent = (): boolean =>
+    !options.allowPlaintext &&
+    [...plans.values()].some((plan) => plan.stage === 'escrow' && plan.exposesPlaintext && plan.summary.move > 0);
   const isAllowed = (stage: Stage, plan: StageDocument): boolean =>
+    (stage.name !== 'move' || !escrowLacksConsent()) &&
     (stage.name !== 'cut-over' || options.cutOver) &&
     (plan.isLater === true ? !needsPlaintext(plan) || options.allowPlaintext : canStart(plan, consentFor(stage)));
   const plans = new Map<Stage, StageDocument>();

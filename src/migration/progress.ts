@@ -85,7 +85,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const simulated = [from.name, to.name, migration.escrow ?? []]
     .flat()
     .filter((name) => file.devices[name]?.driver === 'simulated');
-  return { ...work, follow: followRun, from, to, simulated, mover, list, requests };
+  const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
+  return { ...work, escrowGaps, follow: followRun, from, to, simulated, mover, list, requests };
 }
 
 async function addRequests(home: string, run: string, requests: string[]): Promise<void> {

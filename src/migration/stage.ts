@@ -26,6 +26,7 @@ import { adaptersNamed } from '../session/read-devices.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../session/ready-run.ts';
 import { type Follow, start } from '../session/start-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
+import type { EscrowGaps } from './escrow-gaps.ts';
 
 export interface MigrationOptions extends SessionOptions {
   /** The path of the migration's file. */
@@ -43,6 +44,8 @@ export interface Work {
   readonly migration: Migration;
   readonly options: MigrationOptions;
   readonly follow: Follow;
+  /** Only if the migration has an escrow device. */
+  readonly escrowGaps?: EscrowGaps | undefined;
 }
 
 export interface Stage {
@@ -162,7 +165,6 @@ function optionsFor(work: Work, { name, playbook, input, pinned, device = work.m
       // A saved plan stores all inputs except secrets. An input from the command line must equal the stored value.
       (pinned === undefined || playbook.inputs[each]?.type === 'secret' || Object.hasOwn(options.input, each)),
   );
-  const head = pinned?.pin.head;
   return {
     ...options,
     device: Object.fromEntries(
@@ -171,11 +173,18 @@ function optionsFor(work: Work, { name, playbook, input, pinned, device = work.m
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
     typedInputs: Object.keys(options.input),
-    pin: pinned && head && { ...pinned.pin, head: { ...head, inputs: { ...head.inputs, ...input } } },
+    pin: pinned && withFolder(pinned.pin, input?.folder),
+    hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     fingerprint: true,
     // `--expect-digest` applies to the plan of the whole migration, and not to the plan of a stage.
     expectDigest: undefined,
   };
+}
+
+/** The plan may have saved a stand-in for the folder of the CSRs; see `readStage`. All other inputs stay as saved. */
+function withFolder(pin: Pin, folder: string | undefined): Pin {
+  if (folder === undefined) return pin;
+  return { ...pin, head: { ...pin.head, inputs: { ...pin.head.inputs, folder } } };
 }
 
 export const lacksFolder = ({ input }: Stage): boolean => input?.folder !== undefined && !existsSync(input.folder);
@@ -197,7 +206,9 @@ export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierP
     plan: options.pin?.head,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
-  return { plan: await planFor(work.caller, bound, options).finally(bound.close), inventory: bound.inventory };
+  const plan = await planFor(work.caller, bound, options).finally(bound.close);
+  if (stage.name === 'escrow') work.escrowGaps?.notePlan(plan);
+  return { plan, inventory: bound.inventory };
 }
 
 export interface Consent {
@@ -225,6 +236,7 @@ export function runStage(
     { playbook: stage.playbook, keyList: stage.keyList, earlier },
     options,
     async (ready) => {
+      if (stage.name === 'escrow') work.escrowGaps?.notePlan(ready.plan);
       const plan = stageDocument(stage, ready.plan);
       if (!canStart(plan, consent)) return { plan, result: null };
       const migrationPlan = await stage.pinned?.permission();

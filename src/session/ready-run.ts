@@ -53,6 +53,8 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   readonly override?: string;
   /** Set if the plan may only do what a saved one has promised. */
   readonly pin?: Pin | undefined;
+  /** Blocks an item that must wait for an earlier stage of its migration. */
+  readonly hold?: Pin['objection'] | undefined;
 }
 
 type Use<Result> = (ready: ReadyRun) => Promise<Result>;
@@ -82,7 +84,7 @@ export async function withReadyRun<Result>(
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'input'>,
+  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'input'>,
 ): Promise<Plan> {
   const { pin } = options;
   if (pin !== undefined) requirePlannedDevices(pin.head, bound);
@@ -99,6 +101,7 @@ export async function planFor(
       isPrefixGiven: Object.hasOwn(options.input, 'prefix'),
       migration: options.migration,
       pin,
+      hold: options.hold,
       override: options.override,
       onInventory: (keys) => {
         bound.inventory.keys = keys;

@@ -89,3 +89,33 @@ test.each([
   const { code, stderr } = await fixture.keyferry('migrate', '--yes');
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
 });
+
+test('a YubiHSM goes to KMS with an escrow and a plan that two people have signed', async () => {
+  const fixture = await oneKey('yubihsm', 'kms', 'yubihsm');
+  await fixture.fill('data-', 1, { isExportable: false });
+  fixture.describe(`${ESCROW}\napproval: { quorum: 2 }`);
+  const { digest } = await fixture.json<{ digest: string }>(0, 'migrate', '--out', 'friday.plan');
+  const plan = ['friday.plan', '--expect-digest', digest];
+  expect(await fixture.migrate(4, ...plan)).toMatchObject({ runs: [], waitingFor: [{ what: 'signatures' }] });
+  await fixture.sign('friday.plan');
+  const migrated = await fixture.migrate(4, ...plan);
+  expect([work(migrated), waits(migrated)]).toEqual([{ escrow: 1, move: 1, replace: 1 }, ['cut-over']]);
+  expect(await fixture.migrate(0, ...plan, '--cut-over')).toMatchObject({ runs: [], check: { canGo: true } });
+  expect(await fixture.labels('spare', 'key.extractable && !key.is_login')).toEqual(['key-0001']);
+  expect(await findings(fixture, 0)).toEqual({ same: 1, replaced: 1 });
+});
+
+test.each([[[]], [['friday.plan']]])('migrate %j moves no key whose escrow copy is blocked', async (plan) => {
+  // The pair has a certificate, which keyferry does not store on a YubiHSM.
+  const fixture = await oneKey('pkcs11', 'pkcs11', 'yubihsm');
+  await fixture.fill('other-', 1);
+  fixture.describe(ESCROW);
+  await fixture.json(3, 'migrate', '--out', 'friday.plan');
+  const { stages } = await fixture.migrate(3, ...plan);
+  expect(stages[1]?.blocked).toMatchObject([
+    { reason: expect.stringContaining('escrow copy'), examples: ['key-0001'] },
+  ]);
+  expect(await fixture.labels('target')).toEqual(['other-0001']);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
+});
