@@ -91,7 +91,7 @@ async function migrateInPool(
   const opened = await openMigration(caller, options, follow);
   const { migration } = opened;
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const runs = [...(await resumeOwnRuns(opened, (stage) => !isRetiring(stage)))];
+  const runs = [...(await resumeOwnRuns(opened, (stage) => !isRetiring(stage), saved?.head.digest))];
   if (runs.some(({ state }) => !isOver(state))) return resultOf(opened, { runs, digest: saved?.head.digest });
   const work = saved === undefined ? opened : { ...opened, list: await saved.currentList(migration, leave) };
 

@@ -111,9 +111,14 @@ export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string,
 
 /**
  * Continues the unfinished runs of these stages, oldest first, and stops at the first run that does not finish. For all
- * other unfinished runs, it only prints a notice.
+ * other unfinished runs, it only prints a notice. `digest` is that of the plan file, if the command has one. Rejects
+ * with `plan-blocked` if one of these stages has an unfinished run that does not come from that file.
  */
-export async function resumeOwnRuns(work: Work, isWanted: (stage: string) => boolean): Promise<readonly RunResult[]> {
+export async function resumeOwnRuns(
+  work: Work,
+  isWanted: (stage: string) => boolean,
+  digest?: string,
+): Promise<readonly RunResult[]> {
   const { caller, migration, options } = work;
   const results: RunResult[] = [];
   for (const run of (await runsIn(options.home)).toReversed()) {
@@ -125,6 +130,13 @@ export async function resumeOwnRuns(work: Work, isWanted: (stage: string) => boo
     if (record === null || isOver(record.state)) continue;
     const [owner, stage = ''] = record.plan.migration?.split('/') ?? [];
     const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
+    if (isOwn && digest !== undefined && record.plan.migrationPlan?.digest !== digest) {
+      const message = `Run ${run} (${record.plan.playbook}) is unfinished, and is not part of this plan, so the plan cannot start.`;
+      const hint = `End that run with "keyferry cancel ${run}", or finish it with "keyferry resume ${run}". Then repeat this command.`;
+      if (!options.dryRun) throw new KeyferryError('plan-blocked', `${message} No run was started.`, { hint });
+      await caller.notice(`${message} ${hint}`);
+      continue;
+    }
     if (!isOwn || options.dryRun) {
       const isOthers = owner !== undefined && owner !== migration.migration && !record.isRollback;
       const way = isOthers
@@ -136,11 +148,25 @@ export async function resumeOwnRuns(work: Work, isWanted: (stage: string) => boo
     }
     await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
     const how = { run, mode: 'resume', concurrency: options.concurrency ?? null } as const;
-    const result = await continueRun(caller, { ...options, input: secretsOf(work, record.plan) }, how, work.follow);
+    const migrationInputs = stage === 'retire-3' ? await withWaitingTime(work, record.plan) : options.input;
+    const result = await continueRun(
+      caller,
+      { ...options, migrationInputs, input: secretsOf(work, record.plan) },
+      how,
+      work.follow,
+    );
     results.push(result);
     if (!isOver(result.state)) break;
   }
   return results;
+}
+
+/** Adds the waiting time of today's playbook to the typed inputs, unless the operator has chosen one. */
+async function withWaitingTime(work: Work, plan: PlanHead): Promise<Readonly<Record<string, string>>> {
+  const { input } = work.options;
+  if (givenInputs(work).after_days !== undefined || plan.typedInputs?.includes('after_days')) return input;
+  const days = (await playbookOf(work, 'retire-3')).inputs.after_days?.default;
+  return typeof days === 'number' ? { ...input, after_days: `${days}` } : input;
 }
 
 /**

@@ -21,6 +21,7 @@ import { laterCopies } from './key-history.ts';
 import { packageVersion } from './package-files.ts';
 import { recordOf, withDevicesOf } from './read-run.ts';
 import type { Follow } from './start-run.ts';
+import { watchMigration } from './watch-migration.ts';
 
 export interface TakeOptions {
   readonly run: string;
@@ -132,6 +133,7 @@ export async function takeRun<Result>(
         inputs: bound.inputs,
         moved,
         ledger: bound.ledger,
+        currentMigration: isUndoing ? undefined : await watchMigration(plan, options, isHelp || isWorker),
         openFolders: bound.openFolders,
         escrows: bound.escrows,
         devicesFile: relative(options.home, options.devices),

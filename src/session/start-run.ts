@@ -13,6 +13,7 @@ import type { SessionOptions } from './caller.ts';
 import { packageVersion } from './package-files.ts';
 import { recordRefusal } from './record-refusal.ts';
 import { takeInventory } from './take-inventory.ts';
+import { watchMigration } from './watch-migration.ts';
 
 export interface ReadyRun extends InventoryComparison {
   readonly bound: BoundPlaybook;
@@ -78,6 +79,7 @@ export async function start(
       secretInputs: bound.secretInputs,
       inputs: bound.inputs,
       ledger: bound.ledger,
+      currentMigration: await watchMigration(plan.head, options),
       openFolders: bound.openFolders,
       escrows: bound.escrows,
       devicesFile: relative(options.home, options.devices),

@@ -306,3 +306,24 @@ test('a program saves a plan, hands in its signatures, runs it and writes the ev
   expect(written).toMatchObject({ isSigned: true });
   expect(await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem')).toMatchObject({ approvals: 4 });
 });
+
+test.each([
+  ['a plain migrate', []],
+  ['another plan', ['other.plan']],
+])('a plan does not continue the run of %s, and starts after a cancel', async (_, other) => {
+  const fixture = await aSignedPilot();
+  if (other.length > 0) {
+    await save(fixture, 'other.plan');
+    await fixture.sign('other.plan');
+  }
+  const signals = [{ signal: 'SIGKILL', kind: 'intent', action: 'import-public-key', nth: 1 }] as const;
+  await startCli(['migrate', '--yes', ...other], { cwd: fixture.dir, signals }).result;
+  const { run } = await fixture.json<{ run: string }>(0, 'status');
+  expect(await refusal(fixture, 3, 'migrate', 'friday.plan', '--yes')).toMatchObject({
+    code: 'plan-blocked',
+    hint: expect.stringContaining(`keyferry cancel ${run}`),
+  });
+  await fixture.keyferry('cancel', run, '--yes');
+  await fixture.migrate(0, 'friday.plan');
+  expect(await fixture.labels('target')).toEqual(['ledger', 'pay-0002']);
+});

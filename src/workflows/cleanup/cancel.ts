@@ -29,29 +29,39 @@ interface CancelledRun extends StepRun, ItemRun, HistoryRun {
  */
 export async function undoItems(run: CancelledRun, prepared: Scope['steps']): Promise<ReadonlySet<number>> {
   const arrivals = new Set<number>();
-  const { prepare, each, afterEach } = run.playbook;
-  const undoItem = async (item: PlanItem): Promise<void> => {
-    const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
-    const earlierCalls = await readEarlierCalls(run, query);
-    const context = itemContext(run, item, { source: await sourceOf(run, item), prepared, earlierCalls });
-    context.contest(await run.contestedKeys.doubt(item));
-    const unclear = await recallSteps(run, each, context);
-    // Another run may have continued with what this run left, for example with one half of a key pair.
-    const isArrived = unclear === null && (isComplete(each, context) || context.doubt !== null);
-    if (!isArrived) listFiles(run, each, context.steps);
-    if (isArrived) arrivals.add(item.index);
-    else if (unclear !== null) await parkItem(run, item.index, unclear);
-    else if (!(await undoSteps(run, context, afterEach)))
-      await parkItem(run, item.index, 'objects that the run created for it could not be deleted');
+  const cancelItem = async (item: PlanItem): Promise<void> => {
+    const end = await undoItem(run, item, prepared);
+    if (end === 'arrived') arrivals.add(item.index);
+    else if (end !== 'undone') await parkItem(run, item.index, end.problem);
   };
   const items = await begunItems(run);
-  const ends = await Promise.allSettled(items.map(undoItem));
+  const ends = await Promise.allSettled(items.map(cancelItem));
   for (const end of ends) if (end.status === 'rejected') throw end.reason;
-  listFiles(run, prepare, prepared);
+  listFiles(run, run.playbook.prepare, prepared);
   const count = items.length - arrivals.size;
   if (count > 0)
     run.observer.notice(`cancelled: the unfinished work on ${count} ${count === 1 ? 'key' : 'keys'} was undone`);
   return arrivals;
+}
+
+/** Undoes the work on an item that was begun, unless its key has arrived. */
+export async function undoItem(
+  run: CancelledRun,
+  item: PlanItem,
+  prepared: Scope['steps'],
+): Promise<'arrived' | 'undone' | { readonly problem: string }> {
+  const { each, afterEach } = run.playbook;
+  const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
+  const earlierCalls = await readEarlierCalls(run, query);
+  const context = itemContext(run, item, { source: await sourceOf(run, item), prepared, earlierCalls });
+  context.contest(await run.contestedKeys.doubt(item));
+  const unclear = await recallSteps(run, each, context);
+  // Another run may have continued with what this run left, for example with one half of a key pair.
+  if (unclear === null && (isComplete(each, context) || context.doubt !== null)) return 'arrived';
+  listFiles(run, each, context.steps);
+  if (unclear !== null) return { problem: unclear };
+  if (await undoSteps(run, context, afterEach)) return 'undone';
+  return { problem: 'objects that the run created for it could not be deleted' };
 }
 
 /** Records that the item needs attention, and why. The run does nothing more with it. */

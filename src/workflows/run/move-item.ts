@@ -12,8 +12,10 @@ import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { canaryObjections } from '../checks/canary.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
+import { undoItem } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource } from '../step/item-context.ts';
+import { whyNotMigrated } from '../step/later-edits.ts';
 import type { Verdict } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
@@ -51,6 +53,8 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
   const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
   const objectionTo = canaryObjections(run);
   return async (item, onAnswered) => {
+    const withdrawn = await endIfWithdrawn(run, item, prepared);
+    if (withdrawn !== null) return withdrawn;
     const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
     const earlierCalls = await readEarlierCalls(run, query);
     const record = (context: SequenceContext | null, ending: Verdict, failure: KeyferryError | null) =>
@@ -86,6 +90,33 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
     onAnswered();
     return await record(context, verdict, context.failure);
   };
+}
+
+/** Treats an item that its migration no longer wants as a cancel would. Returns null if the item is to be finished. */
+async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<ItemEnd | null> {
+  const migration = await run.options.currentMigration?.();
+  const why = migration === undefined ? null : whyNotMigrated(run, item, migration);
+  if (why === null) return null;
+  const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
+  const end = earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
+  if (end === 'arrived') {
+    run.observer.notice(`${item.label} had arrived before the edit, so the run finishes it, although ${why}`);
+    await run.journal.flush();
+    return null;
+  }
+  const state = end === 'undone' ? 'skipped' : 'needs-attention';
+  const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
+  run.observer.notice(`${item.label} stays: ${reason}`);
+  await run.journal.append({
+    kind: 'item',
+    item: item.index,
+    state,
+    reason,
+    target: null,
+    verification: null,
+    error: null,
+  });
+  return { state, error: null };
 }
 
 interface SequenceEnd {

@@ -5,6 +5,7 @@ import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
+import type { CurrentMigration } from '../../ledger/current-migration.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
@@ -87,6 +88,8 @@ export interface RunOptions {
   readonly clock?: CallClock;
   /** The facts from earlier runs. The gate needs them to refuse the loss of a key that is still in use. */
   readonly ledger: Ledger;
+  /** Returns the migration of the run as it is now, or undefined if this machine does not know it. */
+  readonly currentMigration?: (() => Promise<CurrentMigration | undefined>) | undefined;
   readonly openFolders?: OpenFolders;
   readonly escrows?: readonly BoundDevice[];
   /** Only for a rollback. It keeps these keys. */

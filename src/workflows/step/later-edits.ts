@@ -1,0 +1,60 @@
+/**
+ * Compares a run with its migration as it is now. An edit can take an item away from a run, and never adds work. Each
+ * function returns the end of a sentence about the item, or null if the run may go on with it.
+ */
+import { isObjectClass } from '../../keys/key-record.ts';
+import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
+import { DAY_MS, dayOf, retirementOf } from '../../ledger/gate/waiting-time.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import { namedKey } from '../../plan-model/key-list.ts';
+import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+
+type PlannedRun = Pick<RunBasis, 'plan' | 'playbook' | 'clock'>;
+
+/** For the stages that copy or replace the objects of the old device. */
+export function whyNotMigrated(run: PlannedRun, { source }: PlanItem, migration: CurrentMigration): string | null {
+  if (source.kind !== 'key') return null;
+  const { choices, file } = migration;
+  if (choices === undefined) return migration.problem ?? `${file} cannot be read`;
+  const devices = [migration.from, isEscrow(run.plan) ? choices.escrow : choices.to];
+  const dropped = run.plan.devices.find(({ role, name }) => role in run.playbook.devices && !devices.includes(name));
+  if (dropped !== undefined) return `${file} no longer names ${dropped.name} for this stage`;
+  const key = namedKey(source.record);
+  const reason = choices.whyLeft(key) ?? whyTooFewSignatures(run, choices);
+  // The public key of a pair has no row of its own.
+  if (reason !== null || key.class === 'public') return reason;
+  if (!isObjectClass(key.class)) return choices.whyUnlisted(key, source);
+  // Rows of several waves can name one object, and a row can call a lone public key "public".
+  if (key.class === 'public-key' && choices.whyUnlisted({ ...key, class: 'public' }) === null) return null;
+  return choices.whyUnlisted(key);
+}
+
+/** For the steps of `retire`. ledger/gate/withdrawn.ts looks at the lists and the statements. */
+export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: Ledger): string | null {
+  const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
+  if (choices === undefined || source.kind !== 'key') return null;
+  const entry = ledger.find(source.record);
+  const retirement = entry && retirementOf(entry);
+  return whyTooFewSignatures(run, choices) ?? (retirement ? whyTooEarly(run, choices, retirement.at) : null);
+}
+
+/** The playbook checks the waiting time that was planned, so the longer of the two counts. */
+function whyTooEarly({ plan, playbook, clock }: PlannedRun, choices: Choices, retiredAt: number): string | null {
+  const input = playbook.inputs.after_days;
+  // `--skip-wait` removes the step that checks the waiting time.
+  if (input === undefined || !playbook.each.some(({ spec }) => spec.asksRuns)) return null;
+  if (!choices.hasWaitingTime && plan.typedInputs?.includes('after_days')) return null;
+  const days = choices.hasWaitingTime ? choices.waitingDays : input.default;
+  if (typeof days !== 'number') return 'after_days in the migration is no number of days now; correct it';
+  const end = retiredAt + days * DAY_MS;
+  return clock.now() < end ? `the waiting time is ${days} days now, and ends on ${dayOf(end)}` : null;
+}
+
+function whyTooFewSignatures({ playbook }: PlannedRun, { quorum }: Choices): string | null {
+  if (quorum === 0) return null;
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach];
+  const changesDevices = steps.some(({ target, spec }) => target in playbook.devices && spec.effect !== 'read');
+  if (!changesDevices || steps.some(({ approval }) => approval !== null && approval.quorum >= quorum)) return null;
+  return `the migration has a quorum of ${quorum} now, and this run was planned with fewer signatures`;
+}
