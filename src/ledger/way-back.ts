@@ -2,8 +2,10 @@
  * A retirement can begin before a copy is lost, or before a file joins the manifest. The old key is then needed again,
  * but cannot be copied with its uses or read the file. This file names the rollbacks that let the work go on.
  */
+import type { Locator } from '../keys/key-record.ts';
 import type { KeyEntry, KeyView, SwitchOff } from './entry.ts';
 import type { Finding } from './gate/findings.ts';
+import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';
 
 /** Returns the runs that have switched off these uses, and that nobody has rolled back. */
@@ -60,3 +62,35 @@ export const runsOf = (ways: readonly WayBack[]): readonly string[] => [
     ...ways.flatMap(({ encryption }) => switchingRuns(encryption)),
   ]),
 ];
+
+/**
+ * For a migration back to the device from which the keys have come. Returns the runs that have switched off the
+ * originals there. `isWanted` gets the name that a key has on the device `from`.
+ */
+export function runsBeforeReturn(
+  ledger: Ledger,
+  { from, to }: { readonly from: string; readonly to: readonly string[] },
+  isWanted: (key: Locator) => boolean,
+): readonly string[] {
+  const originals: KeyEntry[] = [];
+  for (const entry of ledger.keys()) {
+    if (!entry.isSwitchedOff || entry.destroyed !== undefined) continue;
+    const isReturning = entry.arrivals.some(({ kind, state, locator, by }) => {
+      const nameOf = (key: Locator): string => by.devices.find(({ serial }) => serial === key.serial)?.name ?? '';
+      const isCopy = kind !== 'successor' && state !== 'deleted';
+      if (!isCopy || nameOf(locator) !== from || !to.includes(nameOf(entry.locator))) return false;
+      return isWanted(locator) && !hasReturned(ledger.find({ locator }), entry);
+    });
+    if (isReturning) originals.push(entry);
+  }
+  return runsOf(originals);
+}
+
+/** True if a run has brought the copy back, for example because somebody had deleted the original. */
+function hasReturned(copy: KeyEntry | undefined, original: KeyEntry): boolean {
+  const arrival = copy?.arrivals.find(({ locator }) => locator.serial === original.locator.serial);
+  return arrival?.state === 'holds' && arrival.by.run !== null && copy?.objection === undefined;
+}
+
+export const returnAdvice = (runs: readonly string[]): string =>
+  `An earlier retirement has switched off the keys to which you return. If they were deleted since, migrate them back. Otherwise switch them on again with: ${rollbacksOf(runs)}`;

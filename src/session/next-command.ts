@@ -16,6 +16,7 @@ import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waitin
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { type PlacedKey, type Places, placesIn } from '../ledger/places.ts';
+import { returnAdvice, runsBeforeReturn } from '../ledger/way-back.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { isRetiring } from '../playbook/migration-file.ts';
@@ -31,6 +32,10 @@ export type MigrateConsent = 'allow-plaintext' | 'cut-over';
 
 /** The facts that a command has seen on the devices, and that no ledger has. */
 export interface Sighting {
+  /** The name of the migration to which the run of the command belongs. */
+  readonly name?: string | undefined;
+  /** The path of the migration that the command names. */
+  readonly file?: string | undefined;
   /** Set if `migrate` has not finished the wave that the operator has chosen. Without `wave`: the whole list. */
   readonly unfinished?:
     | { readonly wave: string | undefined; readonly consents: readonly MigrateConsent[] | undefined }
@@ -60,20 +65,34 @@ interface OpenWave {
   readonly acts: Set<string>;
 }
 
-/** Returns undefined if no migration can be read, or if all runs are about other devices. */
+/**
+ * Returns undefined if no migration can be read, or if all runs are about other devices. The result is never about
+ * another migration than the one that the command names, because its next step could destroy the wrong keys.
+ */
 export function nextOfMigration(known: KnownRuns, seen: Sighting = {}, places?: Places): NextCommand | undefined {
   const { ledger } = known;
   const { oldDevices } = ledger;
-  for (const { file, name, from, choices } of ledger.migrations) {
+  const named = namedMigration(ledger, seen);
+  for (const { file, name, from, choices } of named ?? ledger.migrations) {
     if (from === null || choices === undefined) continue;
-    const own = oldDevices.filter(({ device }) =>
-      ledger.migrationsOf(device.serial).some((each) => each.from === from),
-    );
-    if (own.length === 0 && oldDevices.length > 0) continue;
-    const next = decide({ known, file, name, from, choices, old: own.at(-1) }, seen, places ?? placesIn(ledger));
+    const isChosen = (key: Locator): boolean => choices.whyLeft(key) === null && choices.whyUnlisted(key) === null;
+    const rollbacks = runsBeforeReturn(ledger, { from, to: [choices.to] }, isChosen);
+    if (rollbacks.length > 0) return { command: `rollback ${rollbacks[0]}`, acts: [returnAdvice(rollbacks)], file };
+    const isOwn = ({ device }: ReadDevice): boolean =>
+      ledger.migrationsOf(device.serial).some((each) => each.from === from);
+    const isWayBack = oldDevices.some(({ device }) => device.name === choices.to);
+    const old = oldDevices.findLast(isOwn);
+    if (old === undefined && oldDevices.length > 0 && named === undefined && !isWayBack) continue;
+    const next = decide({ known, file, name, from, choices, old }, seen, places ?? placesIn(ledger));
     return { ...next, file };
   }
   return undefined;
+}
+
+function namedMigration({ migrations }: Ledger, { name, file }: Sighting): Ledger['migrations'] | undefined {
+  if (name !== undefined) return migrations.filter((each) => each.name === name);
+  if (file === undefined || !existsSync(file)) return undefined;
+  return migrations.filter((each) => resolve(each.file) === resolve(file));
 }
 
 type Decision = Omit<NextCommand, 'file'>;

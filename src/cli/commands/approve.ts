@@ -2,7 +2,7 @@
 import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { signPlan } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
+import { migrationOf, type PlanHead } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import { approveRun, submissionOf } from '../../session/approve-run.ts';
 import { findRun } from '../../session/find-run.ts';
@@ -43,7 +43,7 @@ export async function approve(
 /** `retire` continues its own run, and then checks the devices. */
 async function continuation(run: string, plan: PlanHead, options: CommonOptions): Promise<string> {
   const isOfRetire = plan.migration !== undefined && workOf(plan).kind === 'destroy' && !options.json;
-  const next = isOfRetire ? await findNext(options) : undefined;
+  const next = isOfRetire ? await findNext(options, { name: migrationOf(plan) }) : undefined;
   const command = next && nextArguments(next, options);
   return command?.startsWith('retire --step 3') ? command : `resume ${run}`;
 }

@@ -4,6 +4,7 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { migrationOf } from '../../plan-model/model.ts';
 import { isOver } from '../../report/run-record.ts';
 import { type ContinueOptions, continueRun } from '../../session/continue-run.ts';
 import { shortName } from '../../session/find-run.ts';
@@ -66,7 +67,7 @@ export const following = (
   followingUntil(shell, options, async (view, result) => {
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
-    const next = isOfMigration ? await findNext({ home: options.home }) : undefined;
+    const next = isOfMigration ? await findNext({ home: options.home }, { name: migrationOf(result.plan) }) : undefined;
     const name = await shortName(options.home, result.run);
     await view.finished(result, { extra: await extra?.(result), name, isStage: next !== undefined });
     await showNext(createScreen(shell.io, options.carried), next, options);

@@ -15,7 +15,10 @@ type Options = Pick<SessionOptions, 'home' | 'folder'> & { readonly migration?: 
 
 /** Reads the state directory as the command has left it. */
 export async function findNext(options: Options, seen?: Sighting): Promise<NextCommand | undefined> {
-  return nextOfMigration(await knownRuns(options.home, undefined, { migrationFile: options.migration }), seen);
+  return nextOfMigration(await knownRuns(options.home, undefined, { migrationFile: options.migration }), {
+    ...seen,
+    file: options.migration,
+  });
 }
 
 /** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */
@@ -24,7 +27,8 @@ export function nextArguments(
   { folder = '.' }: Pick<Options, 'folder'>,
 ): string | null {
   const isFound = resolve(file) === resolve(folder, USUAL_MIGRATION);
-  return command === null || isFound || command.startsWith('evidence') ? command : `${command} -m ${quoted(file)}`;
+  const takesFile = command?.startsWith('migrate') || command?.startsWith('retire');
+  return takesFile && !isFound ? `${command} -m ${quoted(file)}` : command;
 }
 
 /** `hasWaits`: the screen has said already what people must do. */
