@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
+import { STORES } from '../sequences/stores.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
 
 class Fixture extends MigrationFixture {
@@ -145,5 +146,33 @@ describe('into another Vault', () => {
     fixture.rotate('source', 'orders');
     expect((await fixture.migrate(4, 'again.plan')).waitingFor[0]?.text).toMatch(/orders:v4.*make a new plan/);
     expect(fixture.materials('target', 'orders')).toHaveLength(3);
+  });
+});
+
+describe('verify between two Vaults', () => {
+  test('compares the later versions too', async () => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 2);
+    await fixture.migrate(0);
+    expect((await fixture.keyferry('verify')).stdout).toContain('all match');
+    fixture.rotate('source', 'orders');
+    expect(await fixture.keyferry('verify')).toMatchObject({
+      code: 5,
+      stdout: expect.stringContaining('later version'),
+    });
+    await fixture.migrate(0);
+    await fixture.json(0, 'verify', '--all');
+    fixture.rotate('target', 'orders');
+    await fixture.json(0, 'verify', '--all');
+    fixture.rotate('source', 'orders');
+    await fixture.json(5, 'verify', '--all');
+  });
+
+  test('does not say that all versions match when the source is deleted', async () => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 2, { type: 'ecdsa-p256' });
+    await fixture.migrate(0);
+    STORES.vault.delete?.(join(fixture.dir, 'simulated/source'), 'orders');
+    expect(await fixture.json(0, 'verify')).toMatchObject({ summary: { same: 0, notCompared: 1 } });
   });
 });

@@ -196,7 +196,8 @@ async function earlierCopies(
 async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: EarlierCopy): Promise<Result> {
   const { label, source } = stored.item;
   if (copy === null) {
-    const message = `"${label}" was on the target before the run, but no longer exists there`;
+    const versions = hasMovedVersions(run) ? ' with all versions of its source' : '';
+    const message = `"${label}" was on the target before the run, but no longer exists there${versions}`;
     return { verification: null, error: new KeyferryError('key-not-found', message) };
   }
   if (copy.key !== null)
@@ -291,12 +292,18 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
     if (compared.error === null) throw error;
     return null;
   });
+  if (weakness === null && planned !== null && compared.verification?.result === 'same' && hasMovedVersions(run))
+    return await (await import('./verify-versions.ts')).verifyVersions(run, planned, target, compared);
   if (weakness === null) return compared;
   const { name } = boundDevice(run.devices, device).settings;
   const message = `${isReplaced ? 'the successor of ' : ''}"${label}" on ${name} ${weakness}`;
   const hint = 'Correct this on the device, then verify again.';
   return { ...compared, error: new KeyferryError('attribute-mismatch', `${message}. ${hint}`, { hint }) };
 }
+
+/** True if each item of the run is a key with all its versions. Its locator names only the oldest version. */
+const hasMovedVersions = ({ playbook }: Verifying): boolean =>
+  playbook.each.some(({ spec }) => spec.takesVersions === true && spec.establishes === 'copy');
 
 async function compareMaterial(
   run: Verifying,

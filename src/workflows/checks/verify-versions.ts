@@ -1,0 +1,44 @@
+/** Extends the comparison of a transit key from its oldest version to all versions that its source has now. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Verification } from '../../journal/entry.ts';
+import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
+import { keyRefOf } from '../../plan/sources.ts';
+import { onCode } from '../../proof/material.ts';
+import { verificationOf } from '../calls/comparison.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
+import { boundDevice } from '../calls/run-devices.ts';
+
+type Run = Pick<RunBasis, 'playbook' | 'devices' | 'salt'>;
+
+interface Compared {
+  readonly verification: Verification | null;
+  readonly error: KeyferryError | null;
+}
+
+/** `oldest` says that the oldest versions match. No run records the later ones, so they need the source. */
+export async function verifyVersions(run: Run, planned: KeyRecord, key: KeyRef, oldest: Compared): Promise<Compared> {
+  const { device, settings } = boundDevice(run.devices, key.device);
+  const proofs = settings.adapter === 'vault' ? await proofsOfSource(run, planned) : null;
+  if (proofs === null) {
+    const hasOneVersion = planned.versions?.oldest === planned.versions?.latest;
+    return hasOneVersion ? oldest : { verification: verificationOf(null), error: null };
+  }
+  const comparing = device.perform({ action: 'compare-versions', args: { key, proofs }, salt: run.salt });
+  const isSame = (await comparing.catch(onCode('verification-failed', null))) !== null;
+  const verification = verificationOf({ method: 'all-versions', isSame });
+  if (isSame) return { verification, error: null };
+  const message = `"${planned.label}" on ${settings.name} lacks a later version of its source; keyferry check names the version, and keyferry migrate adds it if only the source was rotated`;
+  return { verification, error: new KeyferryError('verification-failed', message) };
+}
+
+/** Returns null if the source is not open, no longer has the key, or may not use all its versions. */
+async function proofsOfSource({ playbook: { over }, devices, salt }: Run, planned: KeyRecord): Promise<unknown> {
+  const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
+  if (source === undefined) return null;
+  const args = { key: keyRefOf(planned, source.role) };
+  const result = await source.device
+    .perform({ action: 'prove-versions', args, salt })
+    .catch(onCode('key-not-found', null))
+    .catch(onCode('key-not-permitted', null));
+  return result?.outputs.proofs ?? null;
+}
