@@ -22,6 +22,7 @@ inputs:
   hash: { type: string, enum: [sha1, sha256], default: sha256, description: "the hash of RSA-OAEP. Azure accepts only sha1, and Oracle only sha256" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
   signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }
+  raw_aes: { type: string, enum: [none, gcm, cbc, ctr], default: none, description: "imports AES keys into Google Cloud for raw encryption in this mode, which nobody can change later. With none, AES-256 keys cannot decrypt old data there" }
   allow_rotation: { type: boolean, default: true, description: "whether Vault or OpenBao may rotate the keys, which nobody can change after the import" }
 
 keys:
@@ -61,6 +62,7 @@ each:
       mechanism: "rsa-aes-kwp-${{ inputs.hash }}"
       data: "${{ steps.wrapped.data }}"
       signature-padding: "${{ inputs.signature }}"
+      raw-aes: "${{ inputs.raw_aes }}"
       allow-rotation: "${{ inputs.allow_rotation }}"
 
 finally:

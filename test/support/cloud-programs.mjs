@@ -60,6 +60,8 @@ function gcloud() {
   if (has('keys describe')) return `True\tGOOGLE_SYMMETRIC_ENCRYPTION\t${tag}`;
   if (has('versions list'))
     return versions.map(({ state, job }, index) => `${index + 1}\t${state}\t${job ?? ''}`).join('\n');
+  if (has('versions import') && meets('import is repeated'))
+    importVersion(option('--wrapped-key-file'), tag, option('--import-job'));
   if (has('versions import')) return importVersion(option('--wrapped-key-file'), tag, option('--import-job'));
   if (has('versions describe')) return look(versions[option('describe') - 1], 'PENDING_IMPORT');
   if (has('keys update')) cloud.key.tag = option('--update-labels').split('=')[1];

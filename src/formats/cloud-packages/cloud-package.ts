@@ -53,10 +53,12 @@ export function cloudTarget(args: Readonly<Record<string, unknown>>, wrappingKey
     mechanism,
     like,
     'signature-padding': padding = 'pss',
+    'raw-aes': rawAes,
     'allow-rotation': allowsRotation = true,
   } = args as Pick<CloudTarget, 'service' | 'destination' | 'mechanism'> & {
     like: KeyRef;
     'signature-padding'?: CloudTarget['padding'];
+    'raw-aes'?: CloudTarget['rawAes'];
     'allow-rotation'?: boolean;
   };
   const { class: keyClass, type } = like.locator;
@@ -68,6 +70,7 @@ export function cloudTarget(args: Readonly<Record<string, unknown>>, wrappingKey
     wrappingKeyBits: modulusBits(rsaFromSpki(spkiFromPem(wrappingKey)).modulus),
     payload: { class: keyClass, type, bits, curve, algorithm, usage: attributes },
     padding,
+    rawAes,
     allowsRotation,
   };
 }
@@ -110,6 +113,12 @@ export function packageNote(target: CloudTarget, wish: string): string {
   const cloud: CloudService = CLOUD_SERVICES[target.service];
   const choice = cloud.fixedChoice?.(target, cloud.keyType(target) ?? '');
   return `becomes the key ${cloudKeyName(target, wish)} in ${cloud.title}${choice === undefined ? '' : ` ${choice}`}`;
+}
+
+/** Returns a warning if the new key cannot decrypt the data of its source. The target has no problem. */
+export function formatNote(target: CloudTarget): string | null {
+  const cloud: CloudService = CLOUD_SERVICES[target.service];
+  return cloud.formatWarning?.(cloud.keyType(target) ?? '') ?? null;
 }
 
 /** Says how the uses of the new key differ from those of its source, or returns null. The target has no problem. */

@@ -4,6 +4,7 @@ import type { WrappedPayload } from '../../keys/wrapped-key.ts';
 import type { NameRule } from './cloud-key-name.ts';
 
 export const SIGNATURE_PADDINGS = ['pss', 'pkcs1'] as const;
+export const RAW_AES_MODES = ['none', 'gcm', 'cbc', 'ctr'] as const;
 
 /** The source key, and the choices of the operator that nobody can change after the import. */
 export interface CloudKey {
@@ -11,6 +12,8 @@ export interface CloudKey {
   readonly payload: WrappedPayload & { readonly algorithm?: string | undefined };
   /** The padding of signatures with RSA keys, where the service wants to know it at the import. */
   readonly padding: (typeof SIGNATURE_PADDINGS)[number];
+  /** The mode of AES keys for raw encryption in Google Cloud. Default: `none`. */
+  readonly rawAes?: (typeof RAW_AES_MODES)[number] | undefined;
   /** Whether Vault and OpenBao may rotate the key. */
   readonly allowsRotation: boolean;
 }
@@ -47,6 +50,8 @@ export interface CloudService {
   uses(key: CloudKey): readonly Use[];
   /** Continues the sentence "becomes the key … in …" with what nobody can change after the import. */
   fixedChoice?(key: CloudKey, keyType: string): string;
+  /** Warns if the new key cannot decrypt the data of its source. */
+  formatWarning?(keyType: string): string | null;
   content(content: PackageContent): Uint8Array;
   /** Returns the commands of the upload, which can use the functions of upload-script.ts. `file` is a shell word. */
   commands(content: PackageContent, file: string): string;

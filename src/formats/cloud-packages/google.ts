@@ -36,6 +36,10 @@ const SYMMETRIC = 'google-symmetric-encryption';
  */
 const AES: Readonly<Record<number, string>> = { 128: 'aes-128-gcm', 256: SYMMETRIC };
 
+function aesAlgorithm({ payload: { bits }, rawAes = 'none' }: CloudKey): string | undefined {
+  return rawAes === 'none' || AES[bits] === undefined ? AES[bits] : `aes-${bits}-${rawAes}`;
+}
+
 const isSigning = (key: CloudKey): boolean => sourceUses(key).includes('sign');
 
 function purposeOf(algorithm: string): string {
@@ -55,7 +59,7 @@ export const google: CloudService = {
   mechanisms: () => [HYBRID_SHA256, HYBRID_SHA1],
   keyType(key) {
     const { type, bits, curve, algorithm = HMAC[bits] } = key.payload;
-    if (type === 'aes') return AES[bits];
+    if (type === 'aes') return aesAlgorithm(key);
     if (isHmacKey(key.payload)) return algorithm === HMAC[bits] ? algorithm : undefined;
     if (type === 'ec') return curve === undefined ? undefined : EC[curve];
     if (type !== 'rsa' || !RSA_BITS.includes(bits)) return undefined;
@@ -72,6 +76,10 @@ export const google: CloudService = {
       ? `; for signatures with ${other}, set signature-padding: ${value} or -i signature=${value}`
       : '';
     return `with the algorithm ${algorithm}, which nobody can change later${choice}`;
+  },
+  formatWarning(algorithm) {
+    if (algorithm !== SYMMETRIC) return null;
+    return 'in Google Cloud KMS, the key cannot decrypt anything that its source has encrypted; to keep such data readable, name its mode (gcm, cbc or ctr) with raw-aes or -i raw_aes=MODE';
   },
   content: ({ bytes }) => bytes,
   commands({ name, keyType, run, parts: [project = '', location = '', ring = '', job = ''] }, file) {
@@ -113,7 +121,8 @@ if exists NOT_FOUND kms keys describe ${key} --format 'value(importOnly,versionT
     require_job
     [ "$label" = ${run} ] || kms keys update ${key} --update-labels ${RUN_TAG}=${run} >/dev/null
   else
-    version=$(printf '%s\\n' "$versions" | awk '$3 == "${job}" { print $1; exit }')
+    # After a repeated import, the operator may have disabled any of the versions.
+    version=$(printf '%s\\n' "$versions" | awk '$3 == "${job}" && (own == "" || $2 == "ENABLED") { own = $1 } END { print own }')
     [ -n "$version" ] && [ "\${label:-${run}}" = ${run} ] || taken 'it does not come from this package'
   fi
 else
@@ -131,6 +140,12 @@ while :; do
     PENDING_IMPORT*) pause ;;
     *) stop "Version $version cannot be used: $state" ;;
   esac
-done${keyType === SYMMETRIC ? setPrimary : ''}`;
+done
+# gcloud repeats a request after some errors, and each import that arrives adds a version.
+versions=$(kms keys versions list --key ${key} --format 'value(name.basename(),state,importJob.basename())')
+extra=$(printf '%s\\n' "$versions" |
+  awk -v own="$version" '$1 != own && $3 == "${job}" && $2 !~ /^(IMPORT_FAILED|DISABLED|DESTROY)/ { printf " %s", $1 }')
+[ -z "$extra" ] ||
+  stop "The key has several versions from this import job, probably because gcloud has repeated the import. Keep the version that is primary or in use, disable the others, and repeat this script. The versions are: $version$extra"${keyType === SYMMETRIC ? setPrimary : ''}`;
   },
 };

@@ -12,12 +12,13 @@ import {
   type CloudServiceName,
   cloudKeyName,
   cloudTarget,
+  formatNote,
   packageFor,
   packageNote,
   packageProblem,
   usageNote,
 } from '../../../formats/cloud-packages/cloud-package.ts';
-import { SIGNATURE_PADDINGS } from '../../../formats/cloud-packages/cloud-service.ts';
+import { RAW_AES_MODES, SIGNATURE_PADDINGS } from '../../../formats/cloud-packages/cloud-service.ts';
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
@@ -51,6 +52,12 @@ const input = object({
     kind: 'enum',
     values: SIGNATURE_PADDINGS,
     description: 'for RSA keys that sign in Google Cloud, which fixes the padding at the import. Default: pss',
+  }),
+  'raw-aes': optional({
+    kind: 'enum',
+    values: RAW_AES_MODES,
+    description:
+      'imports AES keys into Google Cloud for raw encryption in this mode. With none, AES-256 keys cannot decrypt old data there, and AES-128 keys get gcm. Default: none',
   }),
   'allow-rotation': optional({
     kind: 'boolean',
@@ -136,9 +143,9 @@ function serviceFindings(args: Partial<ArgsOf<typeof input>>): readonly Finding[
     const problem = packageProblem(target);
     if (problem !== null) return [block(problem)];
     const name = basename(base);
-    const usage = usageNote(target);
+    const warnings = [formatNote(target), usageNote(target)].filter((text) => text !== null);
     const becomes = { ...note(packageNote(target, name)), outputs: { name: cloudKeyName(target, name) } };
-    return usage === null ? [becomes] : [becomes, note(usage)];
+    return [becomes, ...warnings.map(note)];
   } catch (error) {
     const reason = error instanceof KeyferryError ? error.message : 'It cannot be read.';
     return [block(`${file} is not the service's public wrapping key: ${reason}`)];

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   type CloudTarget,
+  formatNote,
   packageFor,
   packageNote,
   packageProblem,
@@ -101,6 +102,18 @@ describe('packages for Google Cloud', () => {
     const wanted = target('google', { payload: SIGNING, padding });
     expect(packageNote(wanted, 'pay')).toContain(`algorithm ${algorithm}, which nobody can change later`);
     expect(script(wanted)).toContain(`--algorithm ${algorithm}`);
+  });
+
+  it('warn that an AES-256 key cannot decrypt its old data, and name the input', () => {
+    expect(formatNote(target('google', {}))).toMatch(/cannot decrypt.*raw_aes/);
+  });
+
+  it.each(['gcm', 'cbc', 'ctr'] as const)('bring AES-256 keys for raw encryption with %s', (rawAes) => {
+    const wanted = target('google', { rawAes });
+    expect(script(wanted)).toContain(`--purpose raw-encryption --default-algorithm aes-256-${rawAes}`);
+    expect(script(wanted)).not.toContain('set-primary-version');
+    expect(formatNote(wanted)).toBeNull();
+    expect(packageProblem({ ...wanted, payload: { ...AES, bits: 192 } })).toContain('keys of 192 bits');
   });
 
   it('bring AES-128 keys as keys for raw encryption', () => {

@@ -117,6 +117,19 @@ describe('the script for Google Cloud', () => {
     expect(cloud().key).toMatchObject({ tag: 'run-1', primary: '1' });
   });
 
+  it('says, every time, that gcloud has repeated the import', () => {
+    const { upload, states } = packed('google', { fault: 'import is repeated' });
+    for (const result of [upload(), upload()])
+      expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining('several versions') });
+    expect(states()).toHaveLength(2);
+  });
+
+  it.each(['1', '2'])('goes on with version %s when the other one is disabled', (kept) => {
+    const versions = ['1', '2'].map((number) => ({ state: number === kept ? 'ENABLED' : 'DISABLED', job: 'j' }));
+    const { upload, cloud } = packed('google', { key: { tag: 'run-1', versions } });
+    expect([upload().status, cloud().key?.primary]).toEqual([0, kept]);
+  });
+
   it('keeps a later primary version', () => {
     const key = { tag: 'run-1', primary: '2', versions: [{ state: 'ENABLED', job: 'j' }, { state: 'ENABLED' }] };
     const { upload, cloud } = packed('google', { key });
