@@ -1,7 +1,7 @@
 /** A migration that an earlier release has begun can be finished, up to the destruction of the old keys. */
-import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { people } from '../support/approval-people.ts';
 import { atDay } from '../support/playbook-fixture.ts';
 import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
@@ -22,7 +22,9 @@ async function destroyOldKeys(
   const person = (name: string) => signers.person(name, 'p-256');
   for (const name of APPROVERS) await writeFile(join(sample.dir, `${name}.pem`), person(name).pem);
   const approvers = APPROVERS.map((name) => `  ${name}: { public-key: ${name}.pem }\n`);
-  await appendFile(join(sample.dir, 'devices.yaml'), `approvers:\n${approvers.join('')}`);
+  // The private keys of the approvers in a sample are not kept.
+  const [devices] = (await readFile(join(sample.dir, 'devices.yaml'), 'utf8')).split(/^approvers:/m);
+  await writeFile(join(sample.dir, 'devices.yaml'), `${devices}approvers:\n${approvers.join('')}`);
 
   expect(await sample.json('run', 'retire-keys-2-stop-decrypting', ...args, ...OPTIONS)).toMatchObject(done(count));
   await atDay(31, async () => {
@@ -76,6 +78,18 @@ test('a migration of release 97c406a7 that was killed in its first stage, with a
   });
   const onTarget = await sample.keyNames('target');
   expect(await sample.json('retire', '--step', '1', ...OPTIONS)).toMatchObject({ runs: [done(KEYS + 1)] });
+  await destroyOldKeys(sample, ['-i', 'prefix='], KEYS + 1, KEYS + 1);
+  expect(await sample.keys('source')).toEqual([]);
+  expect(await sample.keyNames('target')).toEqual(onTarget);
+});
+
+test('a signed plan of release 853354b1 that was killed in its first stage', async () => {
+  vi.useFakeTimers({ toFake: ['Date'], now: new Date('2026-12-31T12:00:00Z'), shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  const sample = await openSample('853354b1/halfway');
+  await sample.json('migrate', 'friday.plan', '--yes');
+  const onTarget = await sample.keyNames('target');
+  await sample.json('run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=', ...OPTIONS);
   await destroyOldKeys(sample, ['-i', 'prefix='], KEYS + 1, KEYS + 1);
   expect(await sample.keys('source')).toEqual([]);
   expect(await sample.keyNames('target')).toEqual(onTarget);

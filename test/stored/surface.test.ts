@@ -8,11 +8,22 @@ import {
   errorCodes,
   exportedTypes,
   exportedValues,
+  migrationFields,
   outputFields,
   playbookInputs,
 } from '../support/surface.ts';
 
-type Section = 'commands' | 'errorCodes' | 'playbooks' | 'actions' | 'json' | 'csv' | 'required' | 'library' | 'types';
+type Section =
+  | 'commands'
+  | 'errorCodes'
+  | 'playbooks'
+  | 'actions'
+  | 'json'
+  | 'csv'
+  | 'required'
+  | 'library'
+  | 'types'
+  | 'files';
 const surfaceOf = (release: string): Record<Section, Entries> =>
   JSON.parse(readFileSync(new URL(`samples/${release}/surface.json`, import.meta.url), 'utf8'));
 
@@ -25,7 +36,7 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
-describe.each(['5f26468d', '97c406a7'])('the surface of release %s', (release) => {
+describe.each(['5f26468d', '97c406a7', '853354b1'])('the surface of release %s', (release) => {
   const released = surfaceOf(release);
 
   test.each([
@@ -43,15 +54,23 @@ describe.each(['5f26468d', '97c406a7'])('the surface of release %s', (release) =
   });
 
   test('requires no further input or argument', () => {
-    const required = Object.entries({ ...playbookInputs().required, ...actionArguments().required });
+    const required = Object.entries({
+      ...playbookInputs().required,
+      ...actionArguments().required,
+      ...migrationFields().required,
+    });
     const ofReleased = Object.fromEntries(required.filter(([name]) => name in released.required));
     expect(Object.keys(ofReleased).sort()).toEqual(Object.keys(released.required).sort());
     expect(missing(ofReleased, released.required)).toEqual([]);
   });
 });
 
-test('the package has all values and types that release 97c406a7 exports', async () => {
-  const { library, types } = surfaceOf('97c406a7');
+test('migration.yaml has all fields of release 853354b1', () => {
+  expect(missing(surfaceOf('853354b1').files, migrationFields().entries)).toEqual([]);
+});
+
+test.each(['97c406a7', '853354b1'])('the package has all values and types that release %s exports', async (release) => {
+  const { library, types } = surfaceOf(release);
   expect([...missing(library, await exportedValues()), ...missing(types, exportedTypes())]).toEqual([]);
 });
 

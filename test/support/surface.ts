@@ -1,6 +1,6 @@
 /** Reads the names that scripts and playbooks rely on, in the form of the files surface.json in test/stored. */
-import { generateKeyPairSync } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { generateKeyPairSync, sign } from 'node:crypto';
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command, Option } from 'commander';
 import { parse } from 'yaml';
@@ -78,6 +78,13 @@ export function playbookInputs(): Declared {
   return { entries, required };
 }
 
+/** Reads the table of the manual, which is generated from the parser. */
+export function migrationFields(): Declared {
+  const rows = [...readShipped('docs/8-reference/migration-file.md').matchAll(/^\| `([a-z0-9.-]+)` \|.*/gm)];
+  const namesIn = (chosen: typeof rows): Entries => ({ 'migration.yaml': chosen.map(([, name = '']) => name) });
+  return { entries: namesIn(rows), required: namesIn(rows.filter(([row]) => row.includes('**Required.**'))) };
+}
+
 interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
@@ -128,14 +135,24 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
   const run = (line: string) => runCli(line.split(' '), { cwd });
   const jsonOf = async (line: string): Promise<object> => {
     if (line === 'an error (in "error")') return JSON.parse((await run('keys nowhere --json')).stderr).error;
+    if (line === 'build.json of the evidence') return JSON.parse(readFileSync(join(cwd, 'all/build.json'), 'utf8'));
     const { stdout, json } = await run(`${line.replace(' (first line)', '')} --json`);
     return line.endsWith('(first line)') ? JSON.parse(stdout.split('\n')[0] ?? '') : json;
   };
   const json: Record<string, string[]> = {};
   for (const line of lines.json) {
     // The earlier lines must work without a migration in the folder.
-    if (line.startsWith('migrate '))
+    if (line === 'migrate --yes')
       write('migration.yaml', 'keyferry: 1\nmigration: surface\nfrom: source\nto: target\n');
+    if (line.startsWith('migrate --out')) {
+      appendFileSync(join(cwd, 'devices.yaml'), 'approvers:\n  alice: { public-key: operator.pub }\n');
+      appendFileSync(join(cwd, 'migration.yaml'), 'approval: { quorum: 1 }\n');
+      await run('simulator fill source --count 1 --prefix late-');
+    }
+    if (line.startsWith('approve ')) {
+      const [request = ''] = readdirSync(join(cwd, 'to-sign'));
+      write('alice.sig', sign('sha256', readFileSync(join(cwd, 'to-sign', request)), privateKey));
+    }
     json[line] = Object.keys(await jsonOf(line));
   }
   const csv: Record<string, string[]> = {};
