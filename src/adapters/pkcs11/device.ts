@@ -22,14 +22,16 @@ import type {
   FillRequest,
   Finding,
   FingerprintRequest,
+  Forecast,
   InventoryQuery,
   KeyDevice,
   Mark,
   OtherObject,
+  Reconciliation,
 } from '../../device/adapter.ts';
 import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
-import type { Arguments } from '../../device/kit/action.ts';
+import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -51,6 +53,7 @@ import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
 import { findObjectsOf } from './objects/class-search.ts';
+import { damageInTheWay, forgetDamagedObjects, listDamagedObjects } from './objects/damaged-objects.ts';
 import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
@@ -129,6 +132,27 @@ export class Pkcs11Device
   override perform(call: ActionCall): Promise<ActionResult> {
     if (call.mark !== undefined) this.#token.mark = call.mark.text;
     return super.perform(call);
+  }
+
+  override async expect(call: ActionCall, source: Source): Promise<Forecast> {
+    const forecast = await super.expect(call, source);
+    const damage = forecast.already === null ? await this.#damageInTheWay(call, forecast) : null;
+    if (damage !== null) throw this.#token.fail('key-unfinished', `${damage}.`);
+    return forecast;
+  }
+
+  override async reconcile(call: ActionCall, source: Source): Promise<Reconciliation> {
+    const answer = await super.reconcile(call, source);
+    if (answer.state === 'done') return answer;
+    forgetDamagedObjects(this.#token);
+    const damage = await this.#damageInTheWay(call, call);
+    return damage === null ? answer : ambiguous(damage);
+  }
+
+  async #damageInTheWay(call: ActionCall, { expectation }: Pick<ActionCall, 'expectation'>): Promise<string | null> {
+    if (expectation === undefined) return null;
+    const token = this.#token;
+    return await token.guard('reading', 'look for damaged objects', () => damageInTheWay(token, call, expectation));
   }
 
   async ping(): Promise<void> {
@@ -286,9 +310,10 @@ export class Pkcs11Device
   }
 
   async otherObjects(salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-    return await this.#token.guard('reading', 'read the objects besides keys', () =>
-      allOtherObjects(this.#token, salt),
-    );
+    return await this.#token.guard('reading', 'read the objects besides keys', async () => [
+      ...(await allOtherObjects(this.#token, salt)),
+      ...(await listDamagedObjects(this.#token)),
+    ]);
   }
 
   async surroundings(): Promise<Surroundings> {

@@ -23,6 +23,7 @@ import { asKeyferryError } from './module/ckr-errors.ts';
 import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
+import { isSoftHsm, withSafeSearches } from './module/softhsm-searches.ts';
 import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
 import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
@@ -64,10 +65,17 @@ export interface OpenPkcs11Options {
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
   const paced = withCertificateRates(options.module, ratesOf(options));
-  const module = withRetriedReads(paced, options.capabilities?.probe === false ? [] : DISPENSABLE);
+  const testable = options.capabilities?.probe === false ? [] : DISPENSABLE;
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
-  const info = await selectToken(name, module, options.selector, options.profile, options.sessions);
+  const info = await selectToken(
+    name,
+    withRetriedReads(paced, []),
+    options.selector,
+    options.profile,
+    options.sessions,
+  );
+  const module = withRetriedReads(isSoftHsm(info) ? withSafeSearches(paced) : paced, testable);
   const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
   let isPinTyped = false;
   const connection = new Connection({

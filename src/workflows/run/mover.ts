@@ -183,16 +183,17 @@ export class Mover {
       return;
     }
     const isBad = end.state === 'failed' || end.state === 'needs-attention' || end.state === 'pending';
+    const cause = end.error?.message ?? (isBad ? end.reason : null) ?? null;
     this.#badInARow = isBad ? this.#badInARow + 1 : 0;
     if (this.#run.isHelper) {
       if (this.#badInARow < MAX_BAD) return;
-      const why = `this machine could not move ${this.#badInARow} keys in a row, so it takes no others: ${end.error?.message ?? end.state}`;
+      const why = `this machine could not move ${this.#badInARow} keys in a row, so it takes no others: ${cause ?? end.state}`;
       this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why, { hint: SICK_HINT }));
       return;
     }
     const counts = this.#run.journal.counts();
     if (isBad && isFirst && this.#run.playbook.canary === null && arrivedIn(counts) === 0) {
-      const why = `the first key failed, so the run started no other keys: ${end.error?.message ?? end.state}`;
+      const why = `the first key failed, so the run started no other keys: ${cause ?? end.state}`;
       this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why));
     }
     const condition = this.#run.playbook.policy.stopWhen;
@@ -202,8 +203,8 @@ export class Mover {
     this.#failed = stopping.failed;
     if (!isWorse || condition === null || this.#stop !== null) return;
     if (condition.evaluate({ inputs: this.#run.inputs, steps: {}, counts: stopping }) === true) {
-      const last = end.error === null ? '' : `, the last one because: ${end.error.message}`;
-      const why = `stop-when: ${condition.source} (${counts.failed} failed${last})`;
+      const last = cause === null ? '' : `, the last one because: ${cause}`;
+      const why = `stop-when: ${condition.source} (${stopping.failed} failed${last})`;
       this.#stop = new Suspension('stopped', new KeyferryError('run-stopped', why));
     }
   }

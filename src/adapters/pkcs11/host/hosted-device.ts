@@ -9,6 +9,7 @@ import { allOf } from '../../../device/in-parallel.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { READ_ACTIONS } from '../actions/actions.ts';
 import type { Pkcs11Device } from '../device.ts';
+import { isSoftHsm } from '../module/softhsm-searches.ts';
 import { HostProcess } from './host-process.ts';
 import { awaitOrphanedHosts } from './host-register.ts';
 import type { HostSetup } from './host-setup.ts';
@@ -59,8 +60,7 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   // while another one writes it, the process keeps what it has read, and then misses the object, lists it twice, or
   // shows it without its name. It can also miss the objects of other processes. So unless the searches and the files
   // of the token show exactly what was expected, the work goes on in a new process. That needs another login.
-  const isUnreliable = async (): Promise<boolean> =>
-    hosted.hasWritten && (await device.describe()).manufacturer.startsWith('SoftHSM');
+  const isUnreliable = async (): Promise<boolean> => hosted.hasWritten && isSoftHsm(await device.describe());
   const isUpToDate = async (): Promise<boolean> =>
     (await allOf([device.isAsExpected(), device.seesAllFiles()])).every(Boolean);
   /** Returns true if the next call runs in a new process. A call that is `underWay` ends first. */

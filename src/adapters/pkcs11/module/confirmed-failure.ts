@@ -10,6 +10,7 @@ import { asKeyferryError, isUnexplained, mayPass } from './ckr-errors.ts';
 import { CKA, CKM } from './constants.ts';
 import { CryptokiError } from './cryptoki.ts';
 import { withRetry } from './retried-reads.ts';
+import { isSoftHsm } from './softhsm-searches.ts';
 
 /** The work reads attributes, or it uses keys. A device may throttle only one of the two. */
 type Work = 'attributes' | 'keys';
@@ -43,7 +44,9 @@ const CONTROL_OBJECTS = 4;
 
 /** A client library may answer C_GetTokenInfo by itself, so only the attributes of an object count. */
 async function canReadAny(token: Token): Promise<boolean> {
-  const handles = await token.pool.use((session) => token.module.findObjects(session, [], CONTROL_OBJECTS));
+  // SoftHSM can lose a key that is read while another process creates it. Until then, its CKA_TOKEN is false.
+  const template = isSoftHsm(token.info) ? [boolAttribute(CKA.TOKEN, true)] : [];
+  const handles = await token.pool.use((session) => token.module.findObjects(session, template, CONTROL_OBJECTS));
   for (const handle of handles) {
     try {
       await token.read(handle, [CKA.CLASS]);

@@ -5,11 +5,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import { KEY_CLASSES } from '../../../keys/key-record.ts';
+import { KEY_CLASSES, type KeyClass } from '../../../keys/key-record.ts';
 import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { isSoftHsm } from '../module/softhsm-searches.ts';
 import {
   canUse,
   fingerprintKey,
@@ -53,7 +54,7 @@ async function hasEmptyNumbers(token: Token, { handle, class: keyClass, type }: 
 }
 
 /** A process that is still creating an object gives it a name within a much shorter time. */
-const MAKING_MS = 1_000;
+export const MAKING_MS = 1_000;
 const NO_NAME: readonly Attribute[] = [CKA.LABEL, CKA.ID].map((type) => ({ type, value: new Uint8Array(0) }));
 const SEARCHES = new Answers<boolean>((isFound) => isFound);
 
@@ -67,36 +68,52 @@ export function hasUnnamed(token: Token): Promise<boolean> {
 }
 
 async function searchUnnamed(token: Token): Promise<boolean> {
-  const first = await unnamed(token);
+  const found = await suspects(token);
+  // SoftHSM 2.6.1 can lose a new key if another process reads it before it is finished. So it is read only later.
+  const first = isSoftHsm(token.info) ? found : await emptyAmong(token, found);
   if (first.length === 0) return false;
   await delay(MAKING_MS);
-  const second = new Set(await unnamed(token));
-  return first.some((handle) => second.has(handle));
+  const earlier = new Set(first.map(({ handle }) => handle));
+  const lasting = (await suspects(token)).filter(({ handle }) => earlier.has(handle));
+  return (await emptyAmong(token, lasting)).length > 0;
+}
+
+/** A key without a name, or an object without a known class. */
+interface Suspect {
+  readonly handle: Handle;
+  readonly keyClass?: KeyClass;
 }
 
 /**
- * Reads only objects that may be empty, because a token may have many keys. The searches do not name CKA_TOKEN: SoftHSM
- * 2.6.1 first writes each object of the token as if it were an object of the session.
+ * Finds the objects that may be empty, without reading any. The searches do not name CKA_TOKEN: SoftHSM 2.6.1 first
+ * writes each object of the token as if it were an object of the session.
  */
-async function unnamed(token: Token): Promise<Handle[]> {
-  const { module, pool } = token;
-  const candidates = new Set(await pool.use((session) => module.findObjects(session, [])));
+async function suspects(token: Token): Promise<Suspect[]> {
+  const find = (template: readonly Attribute[]) =>
+    token.pool.use((session) => token.module.findObjects(session, template));
+  const classless = new Set(await find([]));
   for (const number of Object.values(CKO))
-    for (const handle of await searchClass(token, number, [])) candidates.delete(handle);
-  const emptyObjects: Handle[] = [];
-  for (const handle of candidates)
-    if (await pool.use((session) => isWithoutClass(module, session, handle))) emptyObjects.push(handle);
-  for (const keyClass of KEY_CLASSES) {
-    const template = [ulongAttribute(CKA.CLASS, CKO_OF[keyClass]), ...NO_NAME];
-    for (const handle of await pool.use((session) => module.findObjects(session, template))) {
-      const facts = await token.factsIfThere(handle, keyClass);
-      if (facts !== undefined && (await isUnfinished(token, facts))) emptyObjects.push(handle);
-    }
-  }
-  return emptyObjects;
+    for (const handle of await searchClass(token, number, [])) classless.delete(handle);
+  const found: Suspect[] = [...classless].map((handle) => ({ handle }));
+  for (const keyClass of KEY_CLASSES)
+    for (const handle of await find([ulongAttribute(CKA.CLASS, CKO_OF[keyClass]), ...NO_NAME]))
+      found.push({ handle, keyClass });
+  return found;
 }
 
-async function isWithoutClass(module: Token['module'], session: Handle, handle: Handle): Promise<boolean> {
+async function emptyAmong(token: Token, objects: readonly Suspect[]): Promise<Suspect[]> {
+  const empty: Suspect[] = [];
+  for (const object of objects) if (await isEmpty(token, object)) empty.push(object);
+  return empty;
+}
+
+async function isEmpty(token: Token, { handle, keyClass }: Suspect): Promise<boolean> {
+  if (keyClass === undefined) return await token.pool.use((session) => isWithoutClass(token.module, session, handle));
+  const facts = await token.factsIfThere(handle, keyClass);
+  return facts !== undefined && (await isUnfinished(token, facts));
+}
+
+export async function isWithoutClass(module: Token['module'], session: Handle, handle: Handle): Promise<boolean> {
   try {
     const readings = await module.C_GetAttributeValue(session, handle, [CKA.CLASS, CKA.LABEL, CKA.ID]);
     return readings.every(({ value }) => value === null || value.length === 0);
