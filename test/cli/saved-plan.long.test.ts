@@ -8,7 +8,7 @@ import { openSession } from '../../src/index.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
 import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbook-fixture.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
@@ -44,7 +44,7 @@ async function withEveryStage(): Promise<MigrationFixture> {
   await fixture.fill('web-', 1, { type: 'ec-p256', isExportable: false });
   const files = filesUnder(fixture);
   for (const key of ['data-0001', 'pay-0001']) files.add(`${key}.bin`, 'aes-cbc', randomBytes(100), { key });
-  fixture.describe(`data: ${files.writeManifest()}\n${INPUTS}\n${QUORUM}`);
+  fixture.describe(`data: ${files.writeManifest()}\n${INPUTS}\n${QUORUM}\n${trusting('web-0001')}`);
   return fixture;
 }
 
