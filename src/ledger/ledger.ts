@@ -105,7 +105,7 @@ export class Ledger {
     kcv = null,
     versions,
   }: Pick<KeyView, 'locator'> & Partial<Pick<KeyView, 'kcv' | 'versions'>>): KeyEntry | undefined {
-    return this.#named(locator).find((entry) => !entry.isOther({ kcv, versions }));
+    return this.namesakesOf(locator).find((entry) => !entry.isOther({ kcv, versions }));
   }
 
   /**
@@ -113,12 +113,12 @@ export class Ledger {
    * withdraw a fact.
    */
   findOrNamesake(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry | undefined {
-    return this.find(key) ?? this.#named(key.locator)[0];
+    return this.find(key) ?? this.namesakesOf(key.locator)[0];
   }
 
   /** For facts about a key that the witness has not read. */
   entryOf(locator: Locator): KeyEntry {
-    return this.#named(locator)[0] ?? this.#add(locator);
+    return this.namesakesOf(locator)[0] ?? this.#add(locator);
   }
 
   /**
@@ -126,7 +126,7 @@ export class Ledger {
    * that this run or check has already seen. Returns undefined if a different key was seen under that name later.
    */
   seen(view: KeyView, at: number, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
-    const free = this.#named(view.locator).filter((entry) => !taken.includes(entry));
+    const free = this.namesakesOf(view.locator).filter((entry) => !taken.includes(entry));
     const entry = free.find((each) => !each.isOther(view));
     if (entry !== undefined) return entry;
     const [other, ...more] = free;
@@ -351,7 +351,8 @@ export class Ledger {
     return runs;
   }
 
-  #named(locator: Locator): readonly KeyEntry[] {
+  /** Returns the entries of all keys that have had this name at the same time. */
+  namesakesOf(locator: Locator): readonly KeyEntry[] {
     const first = this.#keys.get(withoutBackupMark(locator));
     return first === undefined ? [] : [first, ...(this.#namesakes.get(first) ?? [])];
   }

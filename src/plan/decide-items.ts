@@ -25,7 +25,7 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Climb, Ladder, trialFinding } from './choose-mechanism.ts';
-import { gateFindings, noteRefutation, withNamesakeJudged } from './gate-findings.ts';
+import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './gate-findings.ts';
 import { provingService } from './gated-steps.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
@@ -440,8 +440,13 @@ async function previewStep(
     findings = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
       withNamesakeJudged(step, draft, findings[at] ?? [], context),
     );
-  const objections = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
-    gateFindings(step, calls[at] ?? {}, draft, context),
+  const objections = await inParallel(
+    askedDrafts.entries(),
+    keysAtOnce(context.devices.values()),
+    async ([at, draft]) => [
+      ...(await gateFindings(step, calls[at] ?? {}, draft, context)),
+      ...(await sharedNameFindings(step, draft, findings[at] ?? [], context)),
+    ],
   );
   for (const [at, draft] of askedDrafts.entries()) {
     // The gate blocks a key also for a step in `after-each`.

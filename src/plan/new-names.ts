@@ -6,11 +6,12 @@
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName, labelWithoutVersion } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelHex, labelText, type NewName } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, labelHex, labelText, type NewName, renamed } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { addTo } from '../lists-by-key.ts';
+import { addTo, groupBy } from '../lists-by-key.ts';
 import { readIfThere, refOn } from '../proof/material.ts';
+import type { Candidate } from './decide-items.ts';
 import { recordedSuccessor } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -62,6 +63,29 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
     }
     return newNameOf(owner.locator, arrival.locator) ?? listed;
   };
+}
+
+/** In a migration, blocks each key to which the list gives the label and id that another key will have too. */
+export function withDistinctNames(
+  candidates: readonly Candidate[],
+  { migration, playbook }: PreviewContext,
+): readonly Candidate[] {
+  const isRenamed = ({ source }: Candidate): boolean => source.kind === 'key' && source.newName !== undefined;
+  const isCopying = playbook.each.some(({ spec }) => spec.establishes === 'copy');
+  if (migration === undefined || !isCopying || !candidates.some(isRenamed)) return candidates;
+  const clashing = new Set<Candidate>();
+  for (const group of groupBy(candidates, (each) => nameOfItem(each, 'new')).values())
+    if (new Set(group.map((each) => nameOfItem(each, 'old'))).size > 1)
+      for (const each of group.filter(isRenamed)) clashing.add(each);
+  const problem = 'another key of this plan would have its new label and id too; change its new-label or new-id';
+  return candidates.map((each) => (clashing.has(each) ? { ...each, problem } : each));
+}
+
+function nameOfItem({ source }: Candidate, which: 'old' | 'new'): string {
+  if (source.kind !== 'key') return source.path;
+  const newName = which === 'new' ? source.newName : undefined;
+  const { locator } = renamed({ kind: 'key', device: '', locator: source.record.locator, newName });
+  return `${locator.class}/${locator.id}/${locator.label}`;
 }
 
 /**

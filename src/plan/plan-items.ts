@@ -12,7 +12,7 @@ import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIE
 import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
-import { namesOnTarget, withNewKeys } from './new-names.ts';
+import { namesOnTarget, withDistinctNames, withNewKeys } from './new-names.ts';
 import type { Pin } from './pinned-items.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import { reasonsToSkip } from './stage-files.ts';
@@ -171,7 +171,7 @@ async function keyCandidates(
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
     leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
     present: keys.map(({ record }) => record),
-    candidates,
+    candidates: withDistinctNames(candidates, context),
     warnings,
   };
 }

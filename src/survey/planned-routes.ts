@@ -34,7 +34,9 @@ export class PlannedRoutes {
       if (source.kind !== 'key') continue;
       const name = nameOf(source.record);
       if (source.record.versions !== undefined) this.#oldest.set(source.record.label, name);
-      if (!this.#isOpen(name)) continue;
+      // A key still has to move if only another key with its name has arrived.
+      const isBehindNamesake = action === 'move' && this.#routes.get(name) === there;
+      if (!this.#isOpen(name) && !isBehindNamesake) continue;
       if (action === 'duplicate') this.#routes.set(name, there);
       else if (action !== 'move' || obstacle !== undefined)
         this.#routes.set(name, { route: 'decide', reason: obstacle ?? reason ?? `cannot move to ${to}` });

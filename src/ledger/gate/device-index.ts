@@ -4,7 +4,8 @@
  */
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { compactLocator } from '../../keys/compact-record.ts';
+import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
+import type { FingerprintMethod } from '../../keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
@@ -80,6 +81,40 @@ export class DeviceIndex {
       return found;
     });
     return keys.get(fingerprint.value) ?? [];
+  }
+
+  /** True if several keys have the class, label and id of `key`. Only such names stay in memory. */
+  async isRepeated(key: Locator): Promise<boolean> {
+    const repeated = await this.#once('repeated', async () => {
+      const [seen, found] = [new Set<string>(), new Set<string>()];
+      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+        for (const { locator } of batch) {
+          const name = onlyCopy(fullName(locator));
+          if (seen.has(name)) found.add(name);
+          seen.add(name);
+        }
+      return found;
+    });
+    return repeated.has(fullName(key));
+  }
+
+  /** Returns a value for each key with the class, label and id of `key`. It is null for a key without a fingerprint. */
+  async fingerprintsNamed(
+    key: Locator,
+    { salt, methods }: { readonly salt: string; readonly methods: readonly FingerprintMethod[] },
+  ): Promise<readonly (string | null)[]> {
+    const byName = await this.#once(`by name ${methods}/${salt}`, async () => {
+      const found = new Map<string, (string | null)[]>();
+      const fingerprint = { salt: saltBytes(salt), methods };
+      for await (const batch of this.bound.device.inventory({
+        classes: ['secret', 'private'],
+        kcv: false,
+        fingerprint,
+      }))
+        for (const { locator } of batch) addTo(found, fullName(locator), locator.fingerprint?.value ?? null);
+      return found;
+    });
+    return byName.get(fullName(key)) ?? [];
   }
 
   /** Returns the certificates that move together with the private key: its own, and those of their issuers. */

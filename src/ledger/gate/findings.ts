@@ -20,6 +20,7 @@ const TABLE = {
   confirmed: { words: 'confirmed by a recent receipt', mayGo: true },
   accepted: { words: 'cannot be compared; the run accepted that with verify: weak', mayGo: true },
   'other-key': { words: 'ANOTHER KEY with this name on NEW', refutes: true },
+  'shared-name': { words: 'on NEW, but ANOTHER KEY there has the same label and id' },
   'lost-use': { words: 'the copy on NEW cannot do all that the old key can', refutes: true, isDecidable: true },
   'lost-restriction': { words: 'the copy on NEW lacks a restriction', isDecidable: true },
   'lost-certificate': { words: 'same key on NEW, certificate missing' },

@@ -58,6 +58,7 @@ import {
   whyLost,
 } from './other-ways.ts';
 import { isRotatedAway } from './rotated-successor.ts';
+import { hasForeignNamesake, type NameQuestion } from './shared-names.ts';
 import { type Roles, type TrustAnswer, TrustNeed } from './trust.ts';
 import { DAY_MS } from './waiting-time.ts';
 
@@ -218,6 +219,13 @@ export class Gate {
   /** Returns the secret and private keys of a device that have this label, or this id in hex. */
   keysNamed(device: string, name: string): Promise<readonly Locator[]> {
     return this.#indexOf(device).named(formsOfName(name));
+  }
+
+  /** `migrate` and `check` ask this. No key is lost by a shared name, so plain playbooks do not. */
+  async hasForeignNamesake(question: NameQuestion): Promise<boolean> {
+    const [from, to] = [this.#indexes.get(question.old.serial), this.#indexes.get(question.name.serial)];
+    if (from === undefined || to === undefined) return false;
+    return await hasForeignNamesake(question, { from, to, ledger: this.ledger, salt: this.#options.salt });
   }
 
   /** Looks for the key on the other devices, without asking what depends on it. */

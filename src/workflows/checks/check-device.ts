@@ -21,7 +21,7 @@ import { viewOf } from '../../ledger/entry.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
-import { Gate } from '../../ledger/gate/gate.ts';
+import { Gate, type Verdict } from '../../ledger/gate/gate.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
 import { statementOfTrust } from '../../ledger/gate/trust.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
@@ -276,9 +276,10 @@ class Check {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const { old, consent, ledger } = this.#options;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
-    const { finding, reason, copy, salt, file, lost, unshared, trust, statement } = await withRetry(this.#clock, () =>
-      this.#gate.judgeKey(question),
-    );
+    const verdict = await withRetry(this.#clock, () => this.#gate.judgeKey(question));
+    const shared = await withRetry(this.#clock, () => this.#sharedName(record, verdict));
+    if (shared !== null) return shared;
+    const { finding, reason, copy, salt, file, lost, unshared, trust, statement } = verdict;
     const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
     if (trust?.state === 'met' && trust.proof === 'certificate') this.recertified.push(nameOfKey(record));
     const trustStatement = statementOfTrust(trust);
@@ -298,6 +299,22 @@ class Check {
         : { finding, reason }),
       ...found,
     };
+  }
+
+  /** Returns null unless the key could go, but applications cannot tell its copy or successor from another key. */
+  async #sharedName(record: KeyRecord, { finding, on, record: copy }: Verdict): Promise<CheckResult | null> {
+    if (!FINDINGS[finding].mayGo || on === undefined) return null;
+    const { settings, description } = on.bound;
+    const arrival = this.#options.ledger
+      .find(record)
+      ?.arrivals.find(({ locator }) => locator.serial === description.serial);
+    const name = (copy ?? arrival)?.locator;
+    if (name === undefined || !(await this.#gate.hasForeignNamesake({ old: record.locator, name, hasArrived: true })))
+      return null;
+    const reason =
+      `another key on ${settings.name} has the same label and id, so applications may get the wrong one; ` +
+      'rename one of them with the tool of the device, or roll back the run that has moved one, and give that key a new-label and a new-id in a list of keys';
+    return { finding: 'shared-name', reason };
   }
 
   /** A row is bound also to an object that needs no decision now, because the object may need one after a change. */

@@ -9,7 +9,7 @@ import type { Finding } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import type { KeyClass, Locator } from '../../../keys/key-record.ts';
+import { KEY_TYPES, type KeyClass, type Locator } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { fingerprintKey } from '../operations/fingerprints.ts';
@@ -97,7 +97,7 @@ class DuplicateSearch {
         const outputs = { key: this.#token.ref(copyName, locator.fingerprint) };
         return [{ level: 'duplicate', reason, ...(isNamesake ? { outputs } : {}) }];
       }
-      return this.#collision(locator, arriving);
+      return [...this.#collision(locator, arriving), ...this.#sharedName(arriving)];
     });
   }
 
@@ -133,6 +133,11 @@ class DuplicateSearch {
     const kind = locator.fingerprint === null ? 'a key that cannot be compared' : 'another key';
     const reason = `id ${arriving.id} on ${this.#token.name} belongs to ${kind}: ${inWords(parseName(taken))}`;
     return [{ level: this.#token.uniqueIds ? 'block' : 'note', reason }];
+  }
+
+  #sharedName(arriving: ObjectName): Finding[] {
+    const isTaken = KEY_TYPES.some((type) => this.#token.index.handles(nameOf({ ...arriving, type })).length > 0);
+    return isTaken ? [{ level: 'note', reason: '', sharedName: this.#token.ref(arriving).locator }] : [];
   }
 
   #takenIds(): Map<string, string> {
