@@ -15,9 +15,9 @@ const SAID = 'the verifiers have the new key, says Anna';
 const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 
 /** Generates a non-exportable signing key without a certificate. */
-async function generate(fixture: MigrationFixture, label: string, id: string): Promise<void> {
+async function generate(fixture: MigrationFixture, label: string, id: string, curve = 'P-256'): Promise<void> {
   const prepare = [
-    { do: 'source.generate-ec-key-pair', with: { purpose: 'signing', curve: 'P-256', label, id, extractable: false } },
+    { do: 'source.generate-ec-key-pair', with: { purpose: 'signing', curve, label, id, extractable: false } },
   ];
   fixture.write(
     'generate.yaml',
@@ -87,6 +87,13 @@ describe('the certificates decide what the old key needs', () => {
     expect(second.check?.counts).toEqual({ [finding]: 1 });
     expect(second.check?.notes.some((note) => note.includes('pinned'))).toBe(finding === 'replaced');
   });
+});
+
+test('the plan of the playbook says that a secp256k1 key may be a wallet', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'payments-1', '01', 'secp256k1');
+  const { stdout } = await fixture.keyferry('plan', 'replace-signing-keys', '-i', 'folder=.', '-i', 'subject=CN=x');
+  expect(stdout).toContain('1 secp256k1 key: payments-1. Such a key is often a wallet');
 });
 
 test('a statement clears only the key that it names, by label or id, and the screens follow it', async () => {
@@ -166,7 +173,7 @@ describe('a signed destruction', () => {
   ])('skips the key whose statement is %s, and the evidence has the other statement', async (_, more) => {
     const fixture = await signed();
     fixture.describe(`${INPUTS}\ntrust: [{ keys: [ksk], statement: "${SAID}" }${more}]`);
-    await fixture.keyferry('resume', '--yes');
+    await fixture.json(0, 'resume');
     expect(await fixture.labels('source')).toEqual(['wallet']);
     fixture.describe(INPUTS);
     await check(fixture, 5);

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STORES } from '../sequences/stores.ts';
+import { SimulatedDeks } from '../support/kek-fixture.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
 import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
 
@@ -65,6 +66,16 @@ test('a replaced Vault key needs a new cut-over after each rotation', async () =
   expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
   await rotate();
   expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 3 });
+});
+
+test('a rotation also needs a new cut-over if the listed data keys are in place', async () => {
+  const fixture = new SimulatedDeks('vault', 'vault');
+  fixture.fillVault(1);
+  fixture.describe(`deks: deks.csv\ninputs: { ${STATED} }`);
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  fixture.vault('source', 'keys/payments/rotate');
+  expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
+  expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 2 });
 });
 
 test('the plan of a destruction names the replaced keys that are newer than the statement', async () => {

@@ -171,14 +171,18 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
   expect(overridden['payments-aes']).toBeNull();
 
   await atDay(31, async () => {
-    const waiting = await run(...DESTROY);
+    expect((await run(...DESTROY)).code).toBe(3);
+    const waiting = await run(...DESTROY, '-i', 'trust=nobody verifies');
     expect([waiting.code, errorOf(waiting).code]).toEqual([4, 'approval-waiting']);
     const { run: id, requests } = await done('approval-request');
     for (const { approver, file } of requests as { approver: string; file: string }[]) {
       const signature = `${approver}.sig`;
       const statement = execFileSync('cat', [file], { cwd: dir, encoding: 'utf8' });
       expect(statement).toMatch(/^keys: 4 of 5 will be destroyed$/m);
-      expect(statement).toMatch(/^statement: .* only the files that somebody listed.* Backups, archives .*: nothing$/m);
+      expect(statement).toMatch(
+        /^statement: .* only the files that somebody listed.* Backups, archives .*: nothing -- /m,
+      );
+      expect(statement).toContain('(payments-rsa), the operator says: "nobody verifies"');
       execFileSync('openssl', ['dgst', '-sha256', '-sign', `${approver}.key`, '-out', signature, file], { cwd: dir });
       await done('approve', String(id), '--as', approver, '--signature', signature);
     }
