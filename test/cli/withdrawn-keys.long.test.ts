@@ -1,9 +1,10 @@
 /** A signed run of `retire` skips the keys that the migration no longer lets go, and destroys the others. */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { STATED } from '../support/listed-data.ts';
 import { MigrationFixture, preparedOnce, waits } from '../support/migration-fixture.ts';
+import { atDay } from '../support/playbook-fixture.ts';
 
 const [FIRST, SECOND] = ['archive-0001', 'archive-0002'];
 const LISTS = 'keys: keys.csv\nleave: leave.csv';
@@ -49,6 +50,12 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
     'left behind by Anna Berg: old tapes need it',
     [FIRST],
     (fixture) => fixture.write('leave.csv', `${LEAVE}${FIRST},Anna Berg,old tapes need it\n`),
+  ],
+  [
+    'needs more signatures now',
+    'a quorum of 3 now',
+    [FIRST, SECOND],
+    (fixture) => fixture.describe(`${LISTS}\n${STATED}\napproval: { quorum: 3 }`),
   ],
   [
     'loses its statement',
@@ -114,4 +121,44 @@ test('a key that was skipped needs new signatures when the migration lets it go 
   await sign(fixture);
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.labels('source')).toEqual([]);
+});
+
+describe('a destruction that is signed on day 10, with a waiting time of 5 days', () => {
+  const withDays = (days: string): string => `${LISTS}\n${STATED.replace('{', `{ after_days: ${days},`)}`;
+  const signedEarly = preparedOnce(async () => {
+    const fixture = await switchedOff();
+    fixture.describe(withDays('5'));
+    await atDay(10, () => fixture.retire(4, 3).then(() => fixture.sign()));
+    return fixture;
+  });
+
+  test.each([
+    ['is 365 days now', withDays('365')],
+    ['is 30 days now', `${LISTS}\n${STATED}`],
+    ['is no number of days', withDays('one year')],
+  ])('keeps the keys if the time %s', async (reason, lines) => {
+    const fixture = await signedEarly();
+    fixture.describe(lines);
+    expect((await atDay(10, () => fixture.keyferry('resume'))).stderr).toContain(reason);
+    expect(await fixture.labels('source')).toEqual([FIRST, SECOND]);
+  });
+
+  test('keeps the keys if retire finds a longer time in an edited playbook', async () => {
+    const fixture = await signedEarly();
+    const shipped = readFileSync(new URL('../../playbooks/retire-keys-3-destroy.yaml', import.meta.url), 'utf8');
+    fixture.write('own.yaml', shipped.replace('default: 30', 'default: 90'));
+    fixture.describe(`${LISTS}\n${STATED}\nplaybooks: { retire-3: own.yaml }`);
+    const { stderr } = await atDay(10, () => fixture.keyferry('retire', '--yes', '--step', '3'));
+    expect([stderr, await fixture.labels('source')]).toEqual([
+      expect.stringContaining('is 90 days now'),
+      [FIRST, SECOND],
+    ]);
+  });
+
+  test('goes on if the longer time is over too', async () => {
+    const fixture = await signedEarly();
+    fixture.describe(withDays('9'));
+    await atDay(10, () => fixture.retire(0, 3));
+    expect(await fixture.labels('source')).toEqual([]);
+  });
 });

@@ -22,6 +22,7 @@ import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';
+import { whyNotRetiredYet } from '../step/later-edits.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 
 export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock' | 'moved'> {
@@ -122,8 +123,11 @@ const isAboutLists = ({ finding, lost }: Verdict): boolean =>
   lost !== undefined ||
   ['open-data', 'open-trust', 'other-format', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
 
-function whyNoLongerChosen({ plan, gate }: GatedRun, { planned }: SequenceContext, loss: string): string | null {
+function whyNoLongerChosen(run: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;
+  const { plan, gate } = run;
+  const early = whyNotRetiredYet(run, planned, gate.ledger);
+  if (early !== null) return early;
   const { record } = planned.source;
   const isPublic = record.class === 'public';
   const isSigned = loss === 'key' && plan.typedInputs?.includes('elsewhere') !== true;
