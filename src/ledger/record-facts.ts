@@ -87,7 +87,9 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
     other.isLeaving = false;
     ledger.checks.delete(other.device.serial);
   }
-  return ledger.noteDevice(device, by, !isReverse);
+  // People who have written a migration for the way back have not swapped the devices by mistake.
+  const isMeant = ledger.choicesOf(device.serial).some(({ to }) => others.some(({ name }) => name === to));
+  return ledger.noteDevice(device, by, isMeant || !isReverse);
 }
 
 function addResult(

@@ -6,15 +6,16 @@ import { keys } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../keys/allowed-losses.ts';
+import { type Locator, locatorName } from '../keys/key-record.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { writeRecord } from '../ledger/records.ts';
 import { consentIn } from '../ledger/run-facts.ts';
-import { rollbacksOf, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
+import { returnAdvice, rollbacksOf, runsBeforeReturn, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
 import { refuseTrustInput } from '../playbook/migration-file.ts';
-import { type CheckReport, checkReport, checkRow, lostUsesOf } from '../report/check-report.ts';
+import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from '../report/check-report.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
@@ -86,10 +87,10 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       onProgress: display.show,
     }).finally(display.stop);
     await writeRecord(options.home, checked.head, checked.objects);
-    const lostUses = lostUsesOf(
-      checked.objects.map(({ result }) => result),
-      { allowed: migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost), migration: migration?.file },
-    );
+    const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
+    const results = checked.objects.map(({ result }) => result);
+    const lostUses =
+      switchedOffUses(checked, ledger, allowed) ?? lostUsesOf(results, { allowed, migration: migration?.file });
     const report = checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable);
     return {
       report: { ...report, notes: [...report.notes, ...wayBackNotes(checked, ledger)], lostUses },
@@ -99,6 +100,18 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   } finally {
     await opened.close();
   }
+}
+
+/** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */
+function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readonly string[]): LostUses | undefined {
+  const weak = new Set<string>();
+  for (const object of checked.objects)
+    if ('key' in object && object.result.finding === 'lost-use' && !isCleared(object.result))
+      weak.add(locatorName(object.key.locator));
+  if (weak.size === 0) return undefined;
+  const devices = { from: checked.head.device.name, to: checked.head.others.map(({ name }) => name) };
+  const runs = runsBeforeReturn(ledger, devices, (key: Locator) => weak.has(locatorName(key)));
+  return runs.length === 0 ? undefined : { allowLost: allowed.join(','), text: returnAdvice(runs) };
 }
 
 /** Names the rollbacks for keys that are needed again after their retirement has begun. */
