@@ -48,6 +48,16 @@ function replaceableKey({ name, serial }: Generator, { locator, record }: KeyRef
 const usesOf = ({ attributes }: KeyRecord, names: readonly (typeof USAGE_ATTRIBUTES)[number][]): KeyAttributes =>
   Object.fromEntries(names.map((use) => [use, attributes[use] === true]));
 
+/**
+ * SoftHSM shows no length for a key that it has unwrapped. The successor of such a key must not be weaker, so it is the
+ * longest AES key, or a secret with the full strength of HMAC-SHA-512.
+ */
+function lengthLike({ type, bits }: KeyRecord): number {
+  if (type === 'des3') return 192;
+  if (bits > 0) return bits;
+  return type === 'aes' ? 256 : 512;
+}
+
 /** Returns the secret key to generate, or the reason why the key in `like` gets no successor. */
 export function secretSuccessor(
   device: Generator,
@@ -65,7 +75,7 @@ export function secretSuccessor(
   if (type !== 'aes' && type !== 'des3' && type !== 'generic-secret' && !isCipher)
     return `has the type ${record.algorithm ?? type}, of which keyferry generates no keys; generate its successor with the tool of the vendor`;
   if (id === '' && label === '') return 'has neither an id nor a label, so nobody could find its successor';
-  const bits = isSame ? (type === 'des3' ? 192 : record.bits) : Number(requested.slice('aes-'.length));
+  const bits = isSame ? lengthLike(record) : Number(requested.slice('aes-'.length));
   if (!isSame && type === 'generic-secret') return 'a generic secret cannot be replaced by an AES key';
   const oldBits = isCipher ? 256 : type === 'aes' ? record.bits : 0;
   if (bits < oldBits) return `the new key would be weaker: ${bits} bits instead of ${oldBits}`;
