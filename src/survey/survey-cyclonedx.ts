@@ -2,8 +2,10 @@
  * Writes the keys of a survey as a cryptographic bill of materials (CycloneDX 1.6, "cryptographic-asset"). The document
  * is meant for people outside the team, so it has no check values and no fingerprints, not even in its references.
  */
+
 import { randomUUID, X509Certificate } from 'node:crypto';
 import { type KeyRecord, keyKind, shownLabel, usesIn } from '../keys/key-record.ts';
+import { hasUnknownUses } from '../keys/unknown-uses.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { packageVersion } from '../session/package-files.ts';
 import type { SurveyedKey } from './survey.ts';
@@ -106,7 +108,8 @@ function keyComponent({ record, route, concerns }: SurveyedKey, ref: string, alg
     algorithmRef,
   };
   const name = shownLabel(record) || record.id || 'key without a name';
-  const facts = { usage: usesIn(record.attributes), exportable: String(record.exportable), route, concern: concerns };
+  const usage = [...usesIn(record.attributes), ...(hasUnknownUses(record) ? ['unknown'] : [])];
+  const facts = { usage, exportable: String(record.exportable), route, concern: concerns };
   return {
     ...asset(ref, name, { assetType: 'related-crypto-material', relatedCryptoMaterialProperties }),
     properties: properties(facts),

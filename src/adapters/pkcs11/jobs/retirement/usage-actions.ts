@@ -18,6 +18,7 @@ import {
   type Usage,
   usesIn,
 } from '../../../../keys/key-record.ts';
+import { hasUnknownUses } from '../../../../keys/unknown-uses.ts';
 import { object, required } from '../../../../schema/shape.ts';
 import { inWords } from '../../objects/locate.ts';
 
@@ -84,6 +85,9 @@ const STOPS: readonly Stop[] = [
   },
 ];
 
+const UNKNOWN_USES =
+  'the uses of its type are unknown, so keyferry cannot switch them off; retire it with the tool of the vendor';
+
 function stopUsing<Connection extends ActingConnection>(
   usageSwitch: UsageSwitch<Connection>,
   { name, summary, establishes, uses, before }: Stop,
@@ -122,6 +126,8 @@ function stopUsing<Connection extends ActingConnection>(
       const early = usesIn(attributes, before);
       if (early.length > 0) return [block(`can still ${inList(early)}; run stop-encrypting first`)];
       const planned = plannedUses(ref);
+      const isUnknown = establishes === 'decryption-off' && hasUnknownUses(ref.record);
+      if (isUnknown && ref.record.class === 'private') return [block(UNKNOWN_USES)];
       if (planned.length === 0) return [{ level: 'duplicate', reason: `${inList(uses)} are already off` }];
       const refusal = usageSwitch.refusal(connection, planned);
       if (refusal !== null) return [block(refusal)];
@@ -134,6 +140,7 @@ function stopUsing<Connection extends ActingConnection>(
       const derives = attributes.derive === true && !uses.includes('derive');
       return [
         note(`${inList(planned)} will be switched off`),
+        ...(isUnknown ? [note('may keep other uses, because keyferry does not know its type')] : []),
         ...(derives ? [note('can still derive keys until stop-decrypting')] : []),
       ];
     },
