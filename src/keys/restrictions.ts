@@ -1,9 +1,9 @@
 /**
- * The restrictions of a key beside its uses: attributes of PKCS#11 that forbid something to whoever may use the key. A
+ * The restrictions of a key beside its uses: properties that forbid something to whoever may use the key. A
  * copy without them is weaker than its source, so no key may lose one unless an operator has allowed it.
  */
 
-/** Named as in playbooks. PKCS#11 has the same names with CKA_ before them. */
+/** Named as in playbooks. PKCS#11 has the same names with CKA_ before them, except for `quorum`. */
 export const RESTRICTION_NAMES = [
   'allowed-mechanisms',
   'always-authenticate',
@@ -17,6 +17,8 @@ export const RESTRICTION_NAMES = [
   'end-date',
   // Devices set the attributes in this order. Nobody can set another one after this one.
   'modifiable',
+  // On AWS CloudHSM, several users must approve each use or change of such a key.
+  'quorum',
 ] as const;
 export type RestrictionName = (typeof RESTRICTION_NAMES)[number];
 

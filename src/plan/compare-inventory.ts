@@ -16,7 +16,7 @@ import {
   locatorDigest,
   locatorName,
 } from '../keys/key-record.ts';
-import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
+import { HIDDEN, RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
@@ -237,6 +237,8 @@ export function keyDifference(planned: KeyRecord, record: KeyRecord): string | n
     compare(kebabName(name), planned.attributes[name], record.attributes[name]);
   }
   for (const name of RESTRICTION_NAMES) {
+    // The quorum of a key never changes, so a failure to read it again is no difference.
+    if (name === 'quorum' && [planned, record].some((key) => key.restrictions?.quorum === HIDDEN)) continue;
     // They are compared with the attributes above.
     if (attributeFromKebab(name) === undefined)
       compare(name, planned.restrictions?.[name], record.restrictions?.[name]);

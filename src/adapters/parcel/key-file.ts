@@ -174,10 +174,11 @@ function withTraits(packed: PackedKey, words: readonly string[]): PackedKey | un
 /** The comments for people follow from the other lines. */
 function withComments(lines: readonly string[]): string {
   const isInNotes = (name: string): boolean => lines.some((each) => each.startsWith(`${NOTE}${name}: `));
-  const names = RESTRICTION_NAMES.filter(isInNotes).join(', ');
+  const names = RESTRICTION_NAMES.filter((name) => name !== 'quorum' && isInNotes(name)).join(', ');
   const warning =
     names && `# If p11unwrap opens this file, the key loses these restrictions: ${names}. keyferry keeps them.\n`;
-  return `${FOR_PEOPLE}${warning}${lines.join('\n')}\n`;
+  const quorum = isInNotes('quorum') ? '# The original key needs a quorum of users. No copy gets that quorum.\n' : '';
+  return `${FOR_PEOPLE}${warning}${quorum}${lines.join('\n')}\n`;
 }
 
 /** Returns the text that `writeKeyFile` gave, whatever has happened since to its encoding, line ends and comments. */

@@ -58,7 +58,7 @@ export interface WaySearch {
   readonly confirmedSince?: number | undefined;
   /** The names of the uses and restrictions that a copy may lack. */
   readonly allowedLosses?: readonly string[];
-  /** True if only the arrival of the key matters, so that nobody asks with whom it is shared. */
+  /** True if only the arrival of the key matters, so that nobody asks who may use it. */
   readonly ignoresUsers?: true;
   /** True if no further copy is looked for on a device that has a good one. */
   readonly isOneEnough?: true;
@@ -294,7 +294,8 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const writing = successor.class === 'secret' ? old.uses.filter((use) => use === 'encrypt' || use === 'wrap') : [];
   const users = await usersWithout(search, holder, key);
   const uses = (isFixed ? old.uses : writing).filter((use) => !idleUses(old.record).includes(use));
-  const expected = { uses, lostUsers: users };
+  const quorum = search.ignoresUsers ? undefined : old.record.restrictions?.quorum;
+  const expected = { uses, lostUsers: users, restrictions: quorum === undefined ? {} : { quorum } };
   const lack = weaknessOf(successor, expected, [...known.by.differs, ...(search.allowedLosses ?? [])]);
   const unshared = users.length > 0 ? key.locator : undefined;
   if (lack !== null) return { ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };

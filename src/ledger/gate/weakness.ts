@@ -54,10 +54,10 @@ export function weaknessOf(
   if (dropped.length === 0) return null;
   const isUnread = dropped.some((each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] === HIDDEN);
   const names = dropped.join(', ');
-  return {
-    finding: 'lost-restriction',
-    reason: isUnread
-      ? `may lack the restriction ${names}, because a value cannot be read`
-      : `lacks the restriction ${names}`,
-  };
+  const reason = isUnread
+    ? `may lack the restriction ${names}, because a value cannot be read`
+    : `lacks the restriction ${names}`;
+  // Nobody can add a quorum to an existing key.
+  const advice = dropped.includes('quorum') ? '; to accept that, add quorum to the input allow_lost' : '';
+  return { finding: 'lost-restriction', reason: reason + advice };
 }

@@ -10,6 +10,7 @@ import { methodsOf } from '../../../device/kit/device-methods.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { ADMIN_ACTIONS } from './actions/actions.ts';
 import type { Administration } from './administration.ts';
+import { KeyQuorums } from './key-quorums.ts';
 import { KeyRights } from './key-rights.ts';
 import { clusterSurroundings } from './surroundings.ts';
 
@@ -40,6 +41,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
   const administration = admin === null ? null : new ActingDevice(admin, ADMIN_ACTIONS);
   const rights =
     options.hasOneUser === true ? null : new KeyRights(admin ?? 'no cloudhsm-cli is set up for this cluster');
+  const quorums = admin?.has('crypto-user') === true ? new KeyQuorums(admin) : null;
 
   /** Returns null for an action of the tool if there is no tool. */
   const partFor = (action: string) =>
@@ -52,18 +54,21 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
 
   return {
     ...methodsOf(device),
+    inventory: (query) => quorums?.addToInventory(device.inventory(query)) ?? device.inventory(query),
     async read(key, wanted) {
-      const record = await device.read(key, wanted);
+      const ofToken = await device.read(key, wanted);
+      const record = (await quorums?.addTo(ofToken)) ?? ofToken;
       if (wanted?.sharing !== true) return record;
       const sharing = rights === null ? { owners: [], users: [] } : await rights.sharingOf(key);
       return sharing === undefined ? record : { ...record, sharing };
     },
     async dropCaches() {
       rights?.dropListing();
+      quorums?.dropListing();
       await device.dropCaches?.();
     },
     async notes() {
-      const unread = `keyferry has not read with whom the keys on ${name} are shared, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users.`;
+      const unread = `keyferry has not read with whom the keys on ${name} are shared, or whether they need a quorum, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users. keyferry gives no new key a quorum.`;
       const isRead = rights === null || admin?.has('crypto-user') === true;
       return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread])];
     },

@@ -142,8 +142,8 @@ export async function lostRestrictions(
     return namesOf(restrictions).filter((name) => actual[name] !== restrictions[name]);
   };
   if (namesOf(restrictions).length === 0) return [];
-  // A value that the source has not shown cannot be set, and its absence says nothing about this device.
-  const isKnown = (name: RestrictionName): boolean => restrictions[name] !== HIDDEN;
+  // A quorum, or a value that the source has not shown, cannot be set. Its absence says nothing about this device.
+  const isKnown = (name: RestrictionName): boolean => name !== 'quorum' && restrictions[name] !== HIDDEN;
   const missing = await missingNames();
   const ignored = missing.filter(isKnown);
   if (ignored.length > 0) await setSingly(token, handle, kind.class, restrictions, ignored);

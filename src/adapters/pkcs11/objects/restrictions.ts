@@ -63,7 +63,10 @@ const mechanisms: Codec = {
   encode: (text) => new Uint8Array(Buffer.concat(text.split(', ').map((number) => ulongBytes(Number(number))))),
 };
 
-const CODECS: Readonly<Record<RestrictionName, Codec>> = {
+/** PKCS#11 has no attribute for a quorum, so no new key can get one. */
+const WITH_ATTRIBUTE = RESTRICTION_NAMES.filter((name) => name !== 'quorum');
+
+const CODECS: Readonly<Record<(typeof WITH_ATTRIBUTE)[number], Codec>> = {
   'allowed-mechanisms': mechanisms,
   'always-authenticate': flag(CKA.ALWAYS_AUTHENTICATE, true, ['private']),
   'wrap-template': nested(CKA.WRAP_TEMPLATE, ['secret', 'public']),
@@ -79,12 +82,12 @@ const CODECS: Readonly<Record<RestrictionName, Codec>> = {
 
 /** The attributes (CKA_…) that hold the restrictions of a class of keys. */
 export const restrictionTypes = (keyClass: KeyClass): readonly number[] =>
-  RESTRICTION_NAMES.filter((name) => CODECS[name].classes.includes(keyClass)).map((name) => CODECS[name].type);
+  WITH_ATTRIBUTE.filter((name) => CODECS[name].classes.includes(keyClass)).map((name) => CODECS[name].type);
 
 /** Returns undefined if the readings contain no restriction. */
 export function restrictionsIn(readings: readonly PartialReading[]): Restrictions | undefined {
   const restrictions: { [name in RestrictionName]?: string } = {};
-  for (const name of RESTRICTION_NAMES) {
+  for (const name of WITH_ATTRIBUTE) {
     const { type, decode } = CODECS[name];
     const { value, failure } = readingOf(readings, type);
     const shown = value === null || value.length === 0 ? undefined : decode(value);
@@ -97,7 +100,7 @@ export function restrictionsIn(readings: readonly PartialReading[]): Restriction
 
 /** Returns the attributes that give these restrictions to a new key. */
 export const restrictionAttributes = (restrictions: Restrictions, keyClass: KeyClass): readonly Attribute[] =>
-  RESTRICTION_NAMES.flatMap((name) => {
+  WITH_ATTRIBUTE.flatMap((name) => {
     const { type, classes, encode } = CODECS[name];
     const text = restrictions[name];
     return text === undefined || text === HIDDEN || !classes.includes(keyClass) ? [] : [{ type, value: encode(text) }];
