@@ -9,6 +9,7 @@ import {
   earlierRecords,
   isNameOf,
   type ReencryptionRecord,
+  type ReencryptionState,
 } from '../../device/built-in/file-record.ts';
 import type { ManifestRow, RowQuestion } from '../../device/built-in/files-adapter.ts';
 import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
@@ -30,13 +31,14 @@ export async function whyListedOtherwise(
   path: string,
   { manifest, devices, key }: RowQuestion,
 ): Promise<string | null> {
-  const { state, record } = await stateOf(path);
+  const current = await stateOf(path);
+  const { state, record } = current;
   if (record === null || manifest === null) return null;
   for (const { values: cells, problem } of rowsOf(path, manifest)) {
     if (problem !== null) return `its row has a mistake (${problem}); correct it`;
     if (describesEarlierMigration(path, cells, record)) continue;
     const row = { cells, oldKey: key && isNameOf(cells.key, { key }) ? key : undefined };
-    const why = await whyOutdated(path, row, devices);
+    const why = await whyOutdated(path, row, current, devices);
     if (why === null) continue;
     return state === 'none' ? why : `${why}; convert it again with migrate or ${playbookFor(record)}`;
   }
@@ -49,8 +51,12 @@ function describesEarlierMigration(path: string, cells: Row['cells'], record: Re
 }
 
 /** Returns null if the file has no result, or one that counts for this row. */
-export async function whyOutdated(path: string, row: Row, devices: OpenDevices): Promise<string | null> {
-  const current = await stateOf(path);
+export async function whyOutdated(
+  path: string,
+  row: Row,
+  current: ReencryptionState,
+  devices: OpenDevices,
+): Promise<string | null> {
   const { state, record } = current;
   if (record === null) return null;
   if (state === 'none') return (await isRewritten(path, current)) ? await whyInDoubt(path, row, record, devices) : null;

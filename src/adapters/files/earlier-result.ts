@@ -26,6 +26,7 @@ import {
   readRecord,
   recordInPlace,
   recordPartPath,
+  recordPath,
   resultPath,
   stateOf,
 } from './reencrypted-file.ts';
@@ -72,7 +73,12 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
   const { state, record } = await stateOf(path);
   if (record === null) return null;
   const [oldKey, newKey] = [row.oldKey.locator, row.newKey.locator];
-  if (isFormerKey(record, oldKey)) return duplicate('it has left this key, and a later migration has converted it');
+  if (isFormerKey(record, oldKey)) {
+    if (state !== 'none') return duplicate('it has left this key, and a later migration has converted it');
+    return block(
+      `a later migration has converted it, and it has changed since; take it off this list, or move ${recordPath(path)} away if it is under this key again`,
+    );
+  }
   const hasNewKey = hasRecordedName(record.result, newKey);
   if (!hasNewKey && (await finishedMigration(path, row.oldKey, devices)) !== null)
     return judgeLaterMigration(row, record, state === 'committed');
@@ -81,7 +87,7 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
     return block('its result under this key is not in its place yet; cut over the earlier migration first');
   const why = await whyUnreadable(path, devices, { sha256: row.sha256 });
   if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
-  const correction = await whyOutdated(path, asListed(row), devices);
+  const correction = await whyOutdated(path, asListed(row), { state, record }, devices);
   if (correction !== null)
     return await judgeUnusable(path, row, { record, why: correction, isCorrected: true }, devices);
   if (hasNewKey)
@@ -121,7 +127,7 @@ async function judgeWithoutResult(
 ): Promise<Finding | null> {
   if (hasIvOfOtherVersion(row, record) && (await isOriginalInPlace(path, record)))
     return block(`the row has the IV of another version of the file; its present IV is ${record.original.iv}`);
-  const doubt = await whyOutdated(path, asListed(row), devices);
+  const doubt = await whyOutdated(path, asListed(row), { state: 'none', record }, devices);
   return doubt === null ? null : block(doubt);
 }
 
