@@ -93,4 +93,4 @@ function hasReturned(copy: KeyEntry | undefined, original: KeyEntry): boolean {
 }
 
 export const returnAdvice = (runs: readonly string[]): string =>
-  `An earlier retirement has switched off the keys to which you return. If they were deleted since, migrate them back. Otherwise switch them on again with: ${rollbacksOf(runs)}`;
+  `An earlier retirement has switched off the keys to which you return. Switch them on again with: ${rollbacksOf(runs)}`;

@@ -16,7 +16,7 @@ import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waitin
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { type PlacedKey, type Places, placesIn } from '../ledger/places.ts';
-import { returnAdvice, runsBeforeReturn } from '../ledger/way-back.ts';
+import { runsBeforeReturn } from '../ledger/way-back.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { isRetiring } from '../playbook/migration-file.ts';
@@ -77,7 +77,10 @@ export function nextOfMigration(known: KnownRuns, seen: Sighting = {}, places?: 
     if (from === null || choices === undefined) continue;
     const isChosen = (key: Locator): boolean => choices.whyLeft(key) === null && choices.whyUnlisted(key) === null;
     const rollbacks = runsBeforeReturn(ledger, { from, to: [choices.to] }, isChosen);
-    if (rollbacks.length > 0) return { command: `rollback ${rollbacks[0]}`, acts: [returnAdvice(rollbacks)], file };
+    if (rollbacks.length > 0) {
+      const why = `The keys on ${choices.to} are retired. To use them again, roll back ${rollbacks.join(' and then ')}. If they were deleted since, migrate them back instead.`;
+      return { command: `rollback ${rollbacks[0]}`, before: [why], file };
+    }
     const isOwn = ({ device }: ReadDevice): boolean =>
       ledger.migrationsOf(device.serial).some((each) => each.from === from);
     const isWayBack = oldDevices.some(({ device }) => device.name === choices.to);
