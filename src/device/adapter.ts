@@ -237,7 +237,7 @@ export interface Finding {
   readonly weakness?: string | undefined;
   /** For such a `duplicate`, if a new name would find the same key again: how to get another successor. */
   readonly wayToAnother?: string | undefined;
-  /** For `note`: the name that the new key will get, if the device has a key with this label and id and accepts both. */
+  /** For `note`: the name of the new key, if the device accepts it although another key has this label and id. */
   readonly sharedName?: Locator;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
