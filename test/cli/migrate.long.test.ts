@@ -171,6 +171,8 @@ describe('a migration', () => {
     await fixture.json(0, 'run', 'one.yaml', '--yes');
     await fixture.retire(4, 1);
     expect(await fixture.labels('source', 'key.encrypt')).toEqual(['ledger']);
+    // Vault cannot decrypt what the HSM has encrypted.
+    if (adapter === 'vault') fixture.describe('inputs: { elsewhere: nothing }');
     expect(await fixture.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
     await fixture.retire(0, 1);
     expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);

@@ -52,7 +52,7 @@ export const serviceNeed = (name: string, run: string): string =>
   'imported again; first make an exportable copy on another HSM, with escrow in the migration or with to-hsm, or a backup that another HSM has tried';
 
 /** The backup must be on this computer, and the pair that opens it must be on another device than the key. */
-async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {
+export async function hasTriedBackup(old: OldKey, ledger: Ledger): Promise<boolean> {
   const { serial } = old.record.locator;
   for (const packing of old.entry?.packings ?? []) {
     const folder = ledger.folders.get(packing.locator.serial);

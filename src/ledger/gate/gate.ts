@@ -261,7 +261,8 @@ export class Gate {
     if (files === null && kind === 'copy' && (statement ?? this.ledger.statementOf(record)) === null) {
       const search = this.#search(old, this.#indexOf(question.device), question);
       const isUnread = this.#options.mayUseKeys !== false && hasOtherFormat(old, target);
-      if (isUnread && !(await hasReadingCopy(search, this.#escrowsOf(old)))) return otherFormatReason(target);
+      if (isUnread && !(await hasReadingCopy(search, this.#escrowsOf(old), this.ledger)))
+        return otherFormatReason(target);
     }
     if (files !== null || kind === 'copy' || !canReadData(record.class, old.uses)) return files?.reason ?? null;
     return (statement ?? this.ledger.statementOf(record)) === null ? NO_STATEMENT : null;
@@ -445,7 +446,7 @@ export class Gate {
   async #onlyInOtherFormat(search: WaySearch, way: Way): Promise<BoundDevice | null> {
     const holder = way.on?.bound;
     if (holder === undefined || !hasCopy(way) || !hasOtherFormat(search.old, holder)) return null;
-    return (await hasReadingCopy(search, this.#escrowsOf(search.old))) ? null : holder;
+    return (await hasReadingCopy(search, this.#escrowsOf(search.old), this.ledger)) ? null : holder;
   }
 
   /** Returns undefined unless the key is a private key that has a successor and no copy. */

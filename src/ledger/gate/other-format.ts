@@ -5,6 +5,8 @@
 import { carriesKeys } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { type Usage, usesIn } from '../../keys/key-record.ts';
+import type { Ledger } from '../ledger.ts';
+import { hasTriedBackup } from './dependents.ts';
 import type { DeviceIndex } from './device-index.ts';
 import type { OldKey } from './old-key.ts';
 import { copiesOf, findWay, type WaySearch } from './other-ways.ts';
@@ -21,8 +23,13 @@ export function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundD
   return old.record.type === 'aes' && old.uses.some((use) => CIPHER_USES.includes(use));
 }
 
-/** True if a further copy can read the old data or be exported for that, or if another site has confirmed its copy. */
-export async function hasReadingCopy(search: WaySearch, escrows: readonly DeviceIndex[]): Promise<boolean> {
+/** True if a further copy can read the old data or be exported for that. Receipts and tried backups count too. */
+export async function hasReadingCopy(
+  search: WaySearch,
+  escrows: readonly DeviceIndex[],
+  ledger: Ledger,
+): Promise<boolean> {
+  if (await hasTriedBackup(search.old, ledger)) return true;
   const others = [...search.others, ...escrows].filter(({ bound }) => !hasOtherFormat(search.old, bound));
   for await (const { record } of copiesOf({ ...search, others, ignoresUsers: true }))
     if (record.exportable || usesIn(record.attributes, ['decrypt', 'unwrap']).length > 0) return true;
