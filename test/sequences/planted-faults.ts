@@ -54,7 +54,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a rollback puts back a file whose key is destroyed',
-    replacements: [atStartOf(GATE, 'async judgeFile(path)', 'return null;')],
+    replacements: [atStartOf(GATE, 'async judgeFile({ path, digest })', 'return null;')],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 7, steps: ['rollback commit-data'] },
     violation: UNREADABLE_FILE,
   },

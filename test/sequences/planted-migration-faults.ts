@@ -145,7 +145,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a stage is not held to its saved plan',
-    replacements: [['plan/plan-items.js', 'pin?.objection(item) ?? null', 'null']],
+    replacements: [['plan/plan-items.js', 'pin?.objection(item) ?? hold', 'hold']],
     sequence: { theme: 'files', victim: 'aes', start: 0, steps: ['plan', 'replace source', 'migrate saved.plan'] },
     violation: /^unplanned/,
   },

@@ -280,7 +280,7 @@ export class Gate {
     const holder = successor && this.#indexes.get(successor.locator.serial);
     const loss = successor && holder ? await whyLost(holder.bound, successor) : null;
     if (holder !== undefined && loss === null) return null;
-    // The name is taken, so the run can only adopt a later version. Each listed file is still tried before the key goes.
+    // The name is taken, so the run can only adopt a later version. Listed files are tried before the key goes.
     if (successor && holder && (await isRotatedAway(holder, successor.locator))) return null;
     const need = loss === null ? null : await (await this.#data()).whySuccessorIsNeeded(record, loss);
     const runs = switchingRuns(decryption, encryption);

@@ -1,6 +1,6 @@
 /**
  * A PKCS#11 device accepts several keys with one label and id, and an application then gets any of them. So a copy is
- * of no use if a key from elsewhere has its name. Keys that have shared their name on the old device may go on sharing it.
+ * of no use if a key from elsewhere has its name. Keys that share a name on the old device may go on sharing it.
  */
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
