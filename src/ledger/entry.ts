@@ -186,6 +186,8 @@ export class KeyEntry {
   declare cutOver: string | undefined;
   /** The latest version that the key had at its newest cut-over. */
   declare cutOverVersion: number | undefined;
+  /** The latest version that the key had when it was replaced. */
+  declare replacedVersion: number | undefined;
   /** Set if the newest check has found no copy that decrypts the data of the old device. */
   declare hasOtherFormat: true | undefined;
   /** The uses that the key had before its retirement began. */

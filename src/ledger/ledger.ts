@@ -337,6 +337,9 @@ export class Ledger {
     if (this.migrationsOf(locator.serial).length === 0) return false;
     if (entry.isRotatedSinceCutOver(versions)) return true;
     if (entry.cutOver === arrival.by.run) return false;
+    // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
+    const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
+    if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
     const files = this.filesOf(entry);
     return files.length === 0 || files.some(({ place }) => place !== 'in-place');
   }

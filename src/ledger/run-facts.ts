@@ -456,6 +456,7 @@ class RunFacts {
       isCompared: ending === 'found' ? !isReplaced && !isService : result === 'same' && strength === 'strong',
       state: isLost ? 'lost' : 'holds',
     });
+    if (isReplaced && record.versions !== undefined) entry.replacedVersion = record.versions.latest;
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
       entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }

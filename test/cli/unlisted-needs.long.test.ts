@@ -68,15 +68,20 @@ test('a replaced Vault key needs a new cut-over after each rotation', async () =
   expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 3 });
 });
 
-test('a rotation also needs a new cut-over if the listed data keys are in place', async () => {
-  const fixture = new SimulatedDeks('vault', 'vault');
-  fixture.fillVault(1);
-  fixture.describe(`deks: deks.csv\ninputs: { ${STATED} }`);
-  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
-  fixture.vault('source', 'keys/payments/rotate');
-  expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
-  expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 2 });
-});
+test.for(['migrate --cut-over', 'run commit-data -i manifest=deks.csv'])(
+  'a rotation also needs a new cut-over after %s has put the data keys in place',
+  async (command) => {
+    const fixture = new SimulatedDeks('vault', 'vault');
+    fixture.fillVault(1);
+    fixture.describe(`deks: deks.csv\ninputs: { ${STATED} }`);
+    await fixture.migrate(4, '--allow-plaintext');
+    await fixture.json(0, ...command.split(' '), '--yes');
+    await fixture.json(0, 'check');
+    fixture.vault('source', 'keys/payments/rotate');
+    expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
+    expect((await fixture.migrate(0, '--cut-over')).check?.counts).toEqual({ replaced: 2 });
+  },
+);
 
 test('the plan of a destruction names the replaced keys that are newer than the statement', async () => {
   const fixture = new MigrationFixture();
