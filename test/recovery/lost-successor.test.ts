@@ -22,7 +22,7 @@ prepare:
   - { do: target.delete-key, with: { key: "\${{ steps.lost.key }}" } }
 `,
   );
-  await fixture.json('run', 'lose.yaml', '--yes');
+  await fixture.json('run', 'lose.yaml', '--yes', '--override', 'the test loses this key');
   return { fixture, replacing, reencrypting: String(run) };
 }
 

@@ -91,10 +91,7 @@ export const reconcileResult = <Input extends ObjectShape>(
     const record = readRecord(path);
     const version = await resultVersion(path);
     if ((await statIfThere(partPath(path))) !== null)
-      return {
-        state: 'unfinished',
-        outputs: { path: resultPath(path), ...(record && { digest: record.result.sha256 }) },
-      };
+      return { state: 'unfinished', outputs: { path: resultPath(path) } };
     // A result that existed before the call belongs to an older version of the file, or to a key that is lost.
     if (record === null || version === NO_RESULT || version === earlier) return ABSENT;
     if (version.startsWith(IN_PLACE))

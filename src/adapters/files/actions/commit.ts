@@ -75,9 +75,7 @@ export const commitFile = fileAction({
       // An earlier commit has created NAME.original, so that file does not show that this call has begun.
       if (record?.replaces !== undefined && (await isFile(file, record.replaces.result))) return ABSENT;
       const isKept = record !== null && (await isFile(originalPath(file), record.original));
-      return isKept
-        ? { state: 'unfinished', outputs: { original: originalPath(file), digest: record.result.sha256 } }
-        : ABSENT;
+      return isKept ? { state: 'unfinished', outputs: { original: originalPath(file) } } : ABSENT;
     }),
   byHand: ({ path: file }) => [
     `Stop the applications that use ${file}. Rename it to ${file}.original, and ${file}.reencrypted to ${file}. Give the applications the new key and IV.`,
