@@ -300,17 +300,16 @@ export class Ledger {
   serviceOf(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry['service'] {
     const own = this.find(key)?.service;
     if (own !== undefined || !this.hasServices) return own;
+    return this.originsOf(key.locator).find(({ service }) => service !== undefined)?.service;
+  }
+
+  /** Returns the key from which this one was copied, the key from which that one was copied, and so on. */
+  originsOf(key: Locator): readonly KeyEntry[] {
+    const origins: KeyEntry[] = [];
     // A key that was copied back to its first device is a copy of its own copy.
-    const seen = new Set<KeyEntry>();
-    for (
-      let from = this.originOf(key.locator);
-      from !== undefined && !seen.has(from);
-      from = this.originOf(from.locator)
-    ) {
-      if (from.service !== undefined) return from.service;
-      seen.add(from);
-    }
-    return undefined;
+    for (let from = this.originOf(key); from && !origins.includes(from); from = this.originOf(from.locator))
+      origins.push(from);
+    return origins;
   }
 
   /**

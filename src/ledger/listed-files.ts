@@ -107,6 +107,10 @@ export class ListedFiles {
     return lists.flatMap(({ rows }) => [...rows.values()].flat());
   }
 
+  hasRead(manifest: string): boolean {
+    return [...this.#lists.values()].some((list) => list.manifest === manifest);
+  }
+
   noteMove(stored: string, path: string): void {
     this.#moves.set(stored, path);
   }

@@ -56,6 +56,7 @@ export interface MakePlanOptions {
   readonly onInventory?: (keys: readonly KeyRecord[]) => void;
   readonly openFolders?: OpenFolders;
   readonly escrows?: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   /** Looks at devices that the playbook does not name. Default: nothing. */
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */
@@ -92,6 +93,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     repeatsProofs: options.ledger !== undefined,
     openFolders: options.openFolders,
     escrows: options.escrows,
+    readers: options.readers,
     warnings: gateWarnings,
     namesDifferences: true,
     now: (options.now?.() ?? new Date()).getTime(),

@@ -54,6 +54,7 @@ export interface PreviewOptions extends Omit<PreviewContext, 'answers' | 'target
   readonly ledger?: Ledger | undefined;
   readonly openFolders?: OpenFolders | undefined;
   readonly escrows?: readonly BoundDevice[] | undefined;
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   /** Milliseconds since the epoch. */
   readonly now?: number;
 }
@@ -71,7 +72,13 @@ export function previewContext(options: PreviewOptions): PreviewContext {
     ...options,
     gate:
       options.ledger &&
-      new Gate({ ...gating, openFolders: options.openFolders, escrows: options.escrows, now: () => now }),
+      new Gate({
+        ...gating,
+        openFolders: options.openFolders,
+        escrows: options.escrows,
+        readers: options.readers,
+        now: () => now,
+      }),
     targets: withBuiltIns(playbook.files, {
       devices,
       isWriting: writer < lastReader,

@@ -28,6 +28,7 @@ import { folderOpener, pairFindings } from './folder-checks.ts';
 import { hasRetiredKeys } from './key-history.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from './open-devices.ts';
 import { withEscrows } from './open-escrows.ts';
+import { withReaders } from './open-readers.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { adapterOf, namesJob } from './registry.ts';
@@ -48,6 +49,7 @@ export interface BoundPlaybook {
   readonly openFolders: OpenFolders;
   /** The escrow devices of the keys that the playbook switches off or destroys. */
   readonly escrows: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   /** Looks for the key pair of a folder into which the playbook packs keys. The playbook does not name its device. */
   lookAround(): Promise<PlanFindings>;
   /**
@@ -186,8 +188,9 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   });
   // A rollback switches uses on again, which needs no escrow copy.
   const losing = bind.isAlone === true ? [] : losingRoles(playbook).flatMap((role) => proving.devices.get(role) ?? []);
-  const opened = await withEscrows(caller, proving, { old: losing, ledger, known: file.devices, open });
-  const { devices, escrows } = opened;
+  const request = { old: losing, ledger, known: file.devices, open };
+  const opened = await withReaders(caller, await withEscrows(caller, proving, request), request);
+  const { devices, escrows, readers } = opened;
   const claims = await claimUntilClose(caller, { opened, playbook, inputs }, bind);
   const approvers = Object.fromEntries(
     Object.entries(file.approvers).map(([name, approver]) => [name, approver.spkiSha256]),
@@ -202,6 +205,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     approvers,
     keyList,
     escrows,
+    readers,
     ledger,
     inventory: { keys: null },
     ...folders,

@@ -23,6 +23,7 @@ import { withDevicePool } from './device-pool.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
 import { withEscrows } from './open-escrows.ts';
+import { withReaders } from './open-readers.ts';
 import { readDevices } from './read-devices.ts';
 import { ledgerIn } from './read-ledger.ts';
 import { withDevicesBySerial } from './result-devices.ts';
@@ -62,13 +63,9 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
     if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
     requireOtherDevices(old, others);
-    const { escrows, ...withEscrow } = await withEscrows(caller, opened, {
-      old: [old],
-      ledger,
-      known: file.devices,
-      open,
-    });
-    opened = withEscrow;
+    const request = { old: [old], ledger, known: file.devices, open };
+    const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
+    opened = all;
     const serials = sparesOf(old, ledger, escrows);
     opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
@@ -80,6 +77,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       others,
       spares,
       escrows,
+      readers,
       ledger,
       leave,
       home: options.home,

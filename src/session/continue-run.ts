@@ -136,6 +136,7 @@ export async function takeRun<Result>(
         currentMigration: isUndoing ? undefined : await watchMigration(plan, options, isHelp || isWorker),
         openFolders: bound.openFolders,
         escrows: bound.escrows,
+        readers: bound.readers,
         devicesFile: relative(options.home, options.devices),
         concurrency,
         playbook: bound.playbook,

@@ -7,21 +7,23 @@ import { fieldOf, type SourceNode } from '../playbook/source-tree.ts';
 import { loadFiles } from './registry.ts';
 
 type FileJob = { readonly files: FilesAdapter } & typeof import('../ledger/manifest-rows.ts') &
-  typeof import('../ledger/moved-manifest.ts');
+  typeof import('../ledger/moved-manifest.ts') &
+  typeof import('../ledger/gate/files-by-record.ts');
 
 /**
  * Rejects with the error of Node.js, which commands report as `package-unloadable`. It must not become a KeyferryError
  * here: the ledger would take that for one unreadable run, and go on without the files that the run lists.
  */
 export async function loadFileJob(): Promise<FileJob> {
-  const [{ files }, rows, moved] = await Promise.all([
+  const [{ files }, rows, moved, byRecord] = await Promise.all([
     loadFiles(),
     import('../ledger/manifest-rows.ts'),
     import('../ledger/moved-manifest.ts'),
+    import('../ledger/gate/files-by-record.ts'),
     // The gate imports this module during a run, when the package may have been replaced.
     import('../ledger/gate/listed-data.ts'),
   ]);
-  return { files, ...rows, ...moved };
+  return { files, ...rows, ...moved, ...byRecord };
 }
 
 /** Loads the adapter unless the playbook is known to have neither `items` nor an action on files. */

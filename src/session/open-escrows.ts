@@ -5,7 +5,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import type { Caller } from './caller.ts';
 import { namedDevice, type OpenDevice, type OpenedDevices, openDevices } from './open-devices.ts';
 
-interface EscrowRequest {
+export interface EscrowRequest {
   /** The open devices whose keys are about to go. */
   readonly old: readonly BoundDevice[];
   readonly ledger: Ledger;

@@ -108,6 +108,7 @@ export async function planFor(
       },
       openFolders: bound.openFolders,
       escrows: bound.escrows,
+      readers: bound.readers,
       lookAround: bound.lookAround,
       trials: caller.trials,
       fingerprint: options.fingerprint,

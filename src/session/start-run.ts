@@ -82,6 +82,7 @@ export async function start(
       currentMigration: await watchMigration(plan.head, options),
       openFolders: bound.openFolders,
       escrows: bound.escrows,
+      readers: bound.readers,
       devicesFile: relative(options.home, options.devices),
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { encryptKey, sha256 } from '../support/data-key-fixture.ts';
 import { SimulatedDeks } from '../support/kek-fixture.ts';
 import {
+  addSecondMigration,
   editFile,
   encryptFile,
   filesReadBy,
@@ -128,4 +129,46 @@ test.for(['vault', 'kms'])('a corrected KEK keeps both old keys until the data k
   await fixture.migrate(0, '--cut-over');
   expect(await fixture.opened()).toEqual(fixture.dataKeys);
   expect(fixture.leaks()).toEqual([]);
+});
+
+test('a digest counts in the new manifest, and after a later migration has begun', async () => {
+  const { fixture, rightIv, list } = await withOneFile();
+  list(WRONG_IV);
+  await fixture.migrate(0, ...ALL);
+  editFile(fixture, `${MANIFEST}.new`, /,\n/, `,${DIGEST}\n`);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*SHA-256 of its row in \S*\.new/);
+  editFile(fixture, `${MANIFEST}.new`, DIGEST, '');
+  const second = addSecondMigration(fixture, `data: ${MANIFEST}.new`);
+  const { runs } = await fixture.migrate(4, ...second, '--allow-plaintext');
+  list(WRONG_IV, DIGEST);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*first roll back the cut-over and the conversion/);
+  list(rightIv, DIGEST);
+  await fixture.json(0, 'rollback', runs.at(-1)?.run ?? '', '--yes');
+  await fixture.migrate(0, ...ALL);
+  expect(rightFiles(fixture)).toEqual(['a.bin']);
+});
+
+test('a key that is corrected to the name of the new key is not taken for a row of the new manifest', async () => {
+  const fixture = new SimulatedDeks('pkcs11', 'pkcs11');
+  await fixture.fill('kek-', 2, { isExportable: false });
+  const kek = materialsOn(fixture, 'source').get('kek-0002') ?? Buffer.of();
+  const iv = Buffer.alloc(16, 0xcd);
+  const row = {
+    path: 'a.dek',
+    key: 'kek-0001',
+    'new-key': 'kek-0002',
+    algorithm: 'aes-cbc-nopad',
+    iv: iv.toString('hex'),
+    sha256: '',
+  };
+  fixture.add(row, (dataKey) => encryptKey('aes-cbc-nopad', kek, iv, dataKey));
+  fixture.describe('deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg" }');
+  await fixture.migrate(0, ...ALL);
+  const dataKey = fixture.dataKeys.get('a.dek') ?? Buffer.of();
+  fixture.write('deks.csv', `path,key,algorithm,iv,sha256\na.dek,kek-0002,${row.algorithm},${row.iv},\n`);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*needs a SHA-256/);
+  editFile(fixture, 'deks.csv', /,\n/, `,${sha256(dataKey)}\n`);
+  await fixture.migrate(0, ...ALL);
+  const newKek = materialsOn(fixture, 'target').get('kek-0002') ?? Buffer.of();
+  expect(fixture.read('a.dek')).toEqual(encryptKey('aes-cbc-nopad', newKek, iv, dataKey));
 });

@@ -86,3 +86,15 @@ test.for([
   const key = materialsOn(fixture, 'third').get('renamed');
   expect(filesReadBy(fixture, key, `${MANIFEST}.new.new`)).toEqual(['a.bin', 'b.bin']);
 });
+
+test('the copy of a renamed successor stays for its files too', async () => {
+  const fixture = await withListedFiles();
+  fixture.write('keys.csv', `label,new-label\n${OLD_KEY},renamed\n`);
+  fixture.describe(`keys: keys.csv\n${LISTED}`);
+  await fixture.migrate(0, ...ALL, '-i', 'extractable=true');
+  await fixture.migrate(0, ...addSecondMigration(fixture, STATED));
+  editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('fourth', 'pkcs11')}approvers:`);
+  fixture.write('last.yaml', `keyferry: 1\nmigration: last\nfrom: third\nto: fourth\n${STATED}\n`);
+  await fixture.migrate(4, '--migration', 'last.yaml');
+  expect(await screenOf(fixture, 'check', '--migration', 'last.yaml')).toContain('it is encrypted with this key');
+});

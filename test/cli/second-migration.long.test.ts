@@ -60,7 +60,10 @@ test.for([
     'a.bin.reencrypted.json.1': before['a.bin.reencrypted.json'],
   });
   expect(work(await fixture.migrate(0, ...second, ...ALL))).toEqual({});
-  await fixture.json(0, 'check', 'source', 'target', 'third');
+  await fixture.json(0, 'check');
+  await fixture.retire(0, 1);
+  editFile(fixture, 'devices.yaml', /.*third.*\n/, '');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*add the new device of that migration/);
 });
 
 test('a saved plan converts a file without its original, and one that an application has written', async () => {
@@ -144,4 +147,14 @@ test.for(['vault', 'pkcs11'])('a data key goes on from its successor on a device
   const { plaintext } = fixture.vault('third', 'decrypt/payments', { ciphertext: fixture.read('v1.key').toString() });
   expect(plaintext).toEqual(fixture.dataKeys.get('v1.key')?.toString('base64'));
   expect(fixture.leaks()).toEqual([]);
+});
+
+test('a file needs its key until it has left both manifests', async () => {
+  const fixture = await migratedOnce();
+  editFile(fixture, `${MANIFEST}.new`, /b\.bin.*\n/, '');
+  const second = addSecondMigration(fixture, LISTED_AGAIN);
+  await fixture.migrate(4, ...second, ...ALL);
+  expect(await screenOf(fixture, 'check', ...second)).toMatch(/b\.bin still needs it.*listed in \S*files\.csv\)/);
+  editFile(fixture, MANIFEST, /b\.bin.*\n/, '');
+  await fixture.json(0, 'check', ...second);
 });

@@ -20,6 +20,7 @@ import { writePlaintext } from './actions/write-plaintext.ts';
 import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
 import { readManifest } from './manifest.ts';
+import { hasRow } from './manifest-index.ts';
 import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
 import { isResultKey, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
@@ -46,6 +47,7 @@ export const files: FilesAdapter = {
   sourceFiles,
   manifestFiles,
   readManifest,
+  hasRow,
   readRecord,
   stateOf,
   isOriginalInPlace,

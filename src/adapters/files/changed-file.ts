@@ -18,7 +18,9 @@ export async function whyChangedNeeds(
   const isUncommitted = (await statIfThere(resultPath(path))) !== null || (await isFile(path, record.original));
   if (isUncommitted) return `its result is not complete; ${advice}`;
   if ((await statIfThere(path)) === null)
-    return (await statIfThere(originalPath(path))) === null ? null : `only ${originalPath(path)} is left of it`;
+    return (await statIfThere(originalPath(path))) === null
+      ? null
+      : `only ${originalPath(path)} is left of it; put the file back, or delete both if nobody needs them`;
   return await whyChangedUnreadable(path, record, { devices, manifest });
 }
 

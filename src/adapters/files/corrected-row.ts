@@ -16,7 +16,15 @@ import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-k
 import type { Locator } from '../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { rowsOf } from './manifest-index.ts';
-import { isRewritten, originalPath, playbookFor, resultPath, rowDigestOf, stateOf } from './reencrypted-file.ts';
+import {
+  isOriginalInPlace,
+  isRewritten,
+  originalPath,
+  playbookFor,
+  resultPath,
+  rowDigestOf,
+  stateOf,
+} from './reencrypted-file.ts';
 import { CERTAIN, hasDigest, isOldKeySame, tryKey, tryKeys } from './result-proof.ts';
 
 export interface Row {
@@ -34,20 +42,54 @@ export async function whyListedOtherwise(
   const current = await stateOf(path);
   const { state, record } = current;
   if (record === null || manifest === null) return null;
+  // An earlier release could migrate a file again only without its record, so this one may be of another migration.
+  if (key !== undefined && record.rowDigest === undefined && key.serial !== record.original.key.serial) return null;
   for (const { values: cells, problem } of rowsOf(path, manifest)) {
     if (problem !== null) return `its row has a mistake (${problem}); correct it`;
-    if (describesEarlierMigration(path, cells, record)) continue;
     const row = { cells, oldKey: key && isNameOf(cells.key, { key }) ? key : undefined };
-    const why = await whyOutdated(path, row, current, devices);
-    if (why === null) continue;
-    return state === 'none' ? why : `${why}; convert it again with migrate or ${playbookFor(record)}`;
+    const earlier = migrationBefore(path, cells, record);
+    const why = earlier
+      ? await whyOtherDigest(path, { cells, madeBy: earlier, record }, devices)
+      : await whyOutdated(path, row, current, devices);
+    if (why !== null) return state === 'none' ? why : `${why}; ${wayToConvertAgain(record)}`;
   }
+  if (state !== 'committed' || key === undefined) return null;
+  // People also add digests to the new manifest, when they prepare the next migration.
+  for (const { values: cells } of rowsOf(path, `${manifest}.new`))
+    if ((await whyOtherDigest(path, { cells, madeBy: record, record }, devices)) !== null)
+      return `nothing shows that it has the SHA-256 of its row in ${manifest}.new; correct that digest, or write it into ${manifest} too, correct the row there, and ${wayToConvertAgain(record)}`;
   return null;
 }
 
-function describesEarlierMigration(path: string, cells: Row['cells'], record: ReencryptionRecord): boolean {
+function wayToConvertAgain(record: ReencryptionRecord): string {
+  const way = `convert it again with migrate or ${playbookFor(record)}`;
+  if (record.earlier === undefined) return way;
+  return `${way}; if the row belongs to an earlier migration, first roll back the cut-over and the conversion of the later one`;
+}
+
+/** Returns the record of the earlier migration to which the row belongs, or undefined. */
+function migrationBefore(
+  path: string,
+  cells: Row['cells'],
+  record: ReencryptionRecord,
+): ReencryptionRecord | undefined {
   const fits = (each: ReencryptionRecord): boolean => changedCell(path, { cells }, each) === null;
-  return earlierRecords(record).some(fits) && !fits(record);
+  const earlier = earlierRecords(record).find(fits);
+  return earlier === undefined || fits(record) ? undefined : earlier;
+}
+
+const OTHER_DIGEST = 'nothing shows that its result has the SHA-256 that its row has now';
+
+/** Tries the file in place if the row has a digest that the conversion `madeBy` has not compared. */
+async function whyOtherDigest(
+  path: string,
+  { cells, madeBy, record }: Pick<Row, 'cells'> & Readonly<Record<'madeBy' | 'record', ReencryptionRecord>>,
+  devices: OpenDevices,
+): Promise<string | null> {
+  const { sha256 = '' } = cells;
+  if (isProven(madeBy) || !isNewDigest(sha256, madeBy)) return null;
+  const encryption = (await isOriginalInPlace(path, record)) ? record.original : record.result;
+  return (await hasDigest(path, { encryption, record, devices }, sha256)) ? null : OTHER_DIGEST;
 }
 
 /** Returns null if the file has no result, or one that counts for this row. */
@@ -65,8 +107,12 @@ export async function whyOutdated(
   if (cell !== null) return `its result was made with another ${cell} than its row has now`;
   const { sha256 = '' } = row.cells;
   if (isNewDigest(sha256, record) && !(await hasDigest(place, { encryption: record.result, record, devices }, sha256)))
-    return 'nothing shows that its result has the SHA-256 that its row has now';
+    return OTHER_DIGEST;
   if (sha256 !== '' || record.proof !== 'none' || row.oldKey === undefined) return null;
+  // A data key keeps its IV, so a row with the name of the new key can also mean an old key with that name.
+  const isBesideOldKey = row.oldKey.serial === record.original.key.serial && !hasSameName(row.oldKey, record.original);
+  if (isBesideOldKey && row.cells.key !== undefined && record.original.iv === record.result.iv)
+    return 'its row also names another key of the old device, so it needs a SHA-256 that shows which key is right';
   const withRowKey = { ...record, original: { ...record.original, key: row.oldKey } };
   if (!hasSameName(row.oldKey, record.original) || (await isOldKeySame(path, withRowKey, devices)) !== false)
     return null;
@@ -90,8 +136,11 @@ const hasSameName = ({ id, label }: Locator, { key }: Encryption): boolean => id
 function namesRecordedKey({ cells, oldKey }: Row, { original, result }: ReencryptionRecord): boolean {
   // A service refuses a wrong key, and its keys have aliases and versions that no record knows.
   if (original.isOfService === true) return true;
+  const hasOldIv = cells.iv?.toLowerCase() === original.iv && original.iv !== result.iv;
   if (cells.key !== undefined)
-    return isNameOf(cells.key, original) || (isNameOf(cells.key, result) && cells['new-key'] === undefined);
+    return (
+      isNameOf(cells.key, original) || (isNameOf(cells.key, result) && cells['new-key'] === undefined && !hasOldIv)
+    );
   if (oldKey === undefined || hasSameName(oldKey, original)) return true;
   // The new manifest has the name of the new key, and the old device can have another key with that name.
   return oldKey.label === result.key.label && oldKey.label !== original.key.label && cells.iv === result.iv;

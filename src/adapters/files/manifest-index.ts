@@ -29,3 +29,5 @@ function readRows(manifest: string): RowsByPath {
     if (values.path !== undefined) addTo(rows, listedPath(manifest, values.path, names), { values, problem });
   return rows;
 }
+
+export const hasRow = (path: string, manifest: string): boolean => rowsOf(path, manifest).length > 0;

@@ -15,6 +15,7 @@ export interface FilesAdapter {
   sourceFiles(pattern: string): Promise<SourceFile[]>;
   manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]>;
   readManifest(path: string): { readonly rows: readonly ManifestRow[] };
+  hasRow(path: string, manifest: string): boolean;
 
   readRecord(path: string): ReencryptionRecord | null;
   stateOf(path: string): Promise<ReencryptionState>;

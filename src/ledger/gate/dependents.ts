@@ -11,6 +11,8 @@ export interface Scene {
   readonly ledger: Ledger;
   /** Maps roles to open devices. */
   readonly devices: ReadonlyMap<string, BoundDevice>;
+  /** The devices on which the gate tries files that a later migration has converted again. */
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
 }
 
 /**

@@ -4,7 +4,12 @@
  */
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import { type Encryption, hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import {
+  type Encryption,
+  earlierRecords,
+  hasRecordedName,
+  type ReencryptionRecord,
+} from '../../device/built-in/file-record.ts';
 import type { FilesAdapter } from '../../device/built-in/files-adapter.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { labelWithoutVersion } from '../../keys/key-name.ts';
@@ -77,4 +82,16 @@ function allFiles(ledger: Ledger): Iterable<ListedFile> {
       if (!files.has(path)) files.set(path, { path, manifest: manifest.path, algorithm: row.algorithm, place: 'old' });
     }
   return files.values();
+}
+
+/** Returns the serial numbers of the devices to which later migrations have taken files of these old devices. */
+export function laterSerials(ledger: Ledger, old: readonly string[]): ReadonlySet<string> {
+  const adapter = requireFiles(ledger.files.adapter);
+  const serials = new Set<string>();
+  for (const { path } of allFiles(ledger)) {
+    const record = orNull(() => adapter.readRecord(path));
+    if (record === null || !earlierRecords(record).some(({ original }) => old.includes(original.key.serial))) continue;
+    serials.add(record.original.key.serial).add(record.result.key.serial);
+  }
+  return serials;
 }

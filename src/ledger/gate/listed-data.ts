@@ -33,6 +33,8 @@ export class ListedData {
   readonly #strays = new WeakMap<ManifestRows, Promise<readonly Stray[]>>();
   /** The ledger gets a new list of migrations when one of their files changes. */
   readonly #byRecord = new WeakMap<Ledger['migrations'], FilesByRecord>();
+  /** Maps a manifest to the paths that runs have last read in it, or to null if no run has read it. */
+  readonly #seenPaths = new Map<string, ReadonlySet<string> | null>();
 
   constructor(scene: Scene, indexes: readonly DeviceIndex[]) {
     this.#scene = scene;
@@ -77,7 +79,7 @@ export class ListedData {
         isMoved && !ledger.isDataKey(file)
           ? `no device with a copy can decrypt it with ${file.algorithm || 'its cipher'}; ${advice}`
           : reason;
-      return { file: file.path, reason: `${file.path} still needs it: ${why}` };
+      return { file: file.path, reason: `${file.path} still needs it: ${why}${otherListOf(file, manifests)}` };
     }
     for (const manifest of manifests)
       for (const stray of await this.#straysOf(manifest))
@@ -108,7 +110,8 @@ export class ListedData {
     const { files } = this.#scene.ledger;
     for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
       if ((await whyNeeded(file, copy, this.#scene)) === null) continue;
-      const runs = files.writersOf([file.path]);
+      // Older runs than the last cut-over and its conversion may belong to an earlier migration.
+      const runs = files.writersOf([file.path]).slice(0, 2);
       const undo =
         runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
       return `${file.path} is encrypted with the copy; ${undo}`;
@@ -116,11 +119,25 @@ export class ListedData {
     return null;
   }
 
-  /** Returns the files whose row or record names the key. */
-  async #filesOf(key: KeyRecord): Promise<Iterable<ListedFile>> {
-    const files = new Map(this.#scene.ledger.filesOf(key).map((file) => [file.path, file]));
-    for (const file of await this.#recordedUnder(key.locator)) if (!files.has(file.path)) files.set(file.path, file);
-    return files.values();
+  /** Returns the files whose row or record names the key, or a key of which it is a copy. */
+  async #filesOf(key: KeyRecord): Promise<readonly ListedFile[]> {
+    const { ledger } = this.#scene;
+    const files = new Map<string, ListedFile>();
+    for (const each of [key, ...ledger.originsOf(key.locator)])
+      for (const file of [...ledger.filesOf(each), ...(await this.#recordedUnder(each.locator))])
+        if (!files.has(file.path)) files.set(file.path, file);
+    return [...files.values()].filter((file) => !this.#hasLeftBothLists(file));
+  }
+
+  /** A later migration reads only the new manifest. That reading also ends a row that has left the old manifest too. */
+  #hasLeftBothLists({ path, manifest }: ListedFile): boolean {
+    if (manifest === null) return false;
+    const { files } = this.#scene.ledger;
+    const next = `${manifest}.new`;
+    if (!this.#seenPaths.has(next))
+      this.#seenPaths.set(next, files.hasRead(next) ? new Set(files.seenIn(next).map((row) => row.path)) : null);
+    if (this.#seenPaths.get(next)?.has(path) !== false) return false;
+    return ![manifest, next].some((list) => requireFiles(files.adapter).hasRow(path, list));
   }
 
   #recordedUnder(key: Locator): Promise<readonly ListedFile[]> {
@@ -166,6 +183,12 @@ export class ListedData {
   }
 }
 
+/** Names the list of a file if it is not the one that people would look at. */
+function otherListOf({ manifest }: ListedFile, current: readonly ManifestRows[]): string {
+  if (manifest === null || current.length === 0 || current.some(({ path }) => path === manifest)) return '';
+  return ` (it is listed in ${manifest})`;
+}
+
 /** The largest part of a file that is no ciphertext: the tag of GCM. */
 const TAG_BYTES = 16;
 
@@ -200,7 +223,9 @@ function adviceForResult({ manifest }: ListedFile, { serial }: Locator, ledger: 
 }
 
 /** Returns null if another key, which is on its device now, can read the file. */
-async function whyNeeded(file: ListedFile, key: Locator, { ledger, devices }: Scene): Promise<string | null> {
+async function whyNeeded(file: ListedFile, key: Locator, scene: Scene): Promise<string | null> {
+  const { ledger, readers = [] } = scene;
+  const devices = new Map([...readers, ...scene.devices]);
   const { path, manifest } = file;
   const adapter = requireFiles(ledger.files.adapter);
   const { state, record } = await adapter.stateOf(path);
@@ -239,7 +264,7 @@ async function whyFormerKeyIsNeeded(
     ? await adapter.readsOriginal(path, record, devices)
     : await isReadByNewKey({ path, manifest }, { ledger, devices });
   if (isRead) return null;
-  return `a later migration has converted it again, and no open device reads it; if the check of that migration accepts the file, ${OFF_THE_LIST}`;
+  return `a later migration has converted it again, and no open device reads it; add the new device of that migration to the devices file, or run the check of that migration for the reason`;
 }
 
 async function isReadByNewKey(

@@ -43,6 +43,7 @@ export interface CheckOptions {
   /** Devices that may have a second copy of a key whose material a key service needs. They count for nothing else. */
   readonly spares: readonly BoundDevice[];
   readonly escrows?: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   readonly ledger: Ledger;
   readonly openFolders?: OpenFolders;
   /** Without a list, the decisions of the last check still count. */
@@ -197,12 +198,13 @@ class Check {
   readonly #gateWithSpares: Gate;
 
   constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
-    const { old, others, spares, escrows, ledger, openFolders } = options;
+    const { old, others, spares, escrows, readers, ledger, openFolders } = options;
     const gateOver = (devices: readonly BoundDevice[]): Gate =>
       new Gate({
         ledger,
         openFolders,
         escrows,
+        readers,
         salt,
         devices: new Map(devices.map((bound) => [bound.role, bound])),
         now: () => clock.now(),

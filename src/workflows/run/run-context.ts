@@ -91,10 +91,18 @@ export class RunContext implements RunBasis {
     this.generation = generation;
     this.concurrency = options.concurrency ?? options.playbook.policy.concurrency;
     this.laterCopies = options.laterCopies ?? new Map();
-    const { ledger, devices, openFolders, escrows, moved } = options;
+    const { ledger, devices, openFolders, escrows, readers, moved } = options;
     this.moved = moved;
     const planned = (path: string): string => moved?.planned(path) ?? path;
-    this.gate = new Gate({ ledger, devices, openFolders, escrows, salt: this.plan.salt, now: () => this.clock.now() });
+    this.gate = new Gate({
+      ledger,
+      devices,
+      openFolders,
+      escrows,
+      readers,
+      salt: this.plan.salt,
+      now: () => this.clock.now(),
+    });
     this.targets = withBuiltIns(options.playbook.files, {
       devices: options.devices,
       writtenFiles: new WrittenFiles(journal, planned),

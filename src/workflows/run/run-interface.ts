@@ -92,6 +92,7 @@ export interface RunOptions {
   readonly currentMigration?: (() => Promise<CurrentMigration | undefined>) | undefined;
   readonly openFolders?: OpenFolders;
   readonly escrows?: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   /** Only for a rollback. It keeps these keys. */
   readonly laterCopies?: LaterCopies;
   /**
