@@ -8,14 +8,14 @@ import { loadFiles } from './registry.ts';
 
 type FileJob = { readonly files: FilesAdapter } & typeof import('../ledger/manifest-rows.ts') &
   typeof import('../ledger/moved-manifest.ts') &
-  typeof import('../ledger/gate/files-by-record.ts');
+  Pick<typeof import('../ledger/gate/files-by-record.ts'), 'laterSerials'>;
 
 /**
  * Rejects with the error of Node.js, which commands report as `package-unloadable`. It must not become a KeyferryError
  * here: the ledger would take that for one unreadable run, and go on without the files that the run lists.
  */
 export async function loadFileJob(): Promise<FileJob> {
-  const [{ files }, rows, moved, byRecord] = await Promise.all([
+  const [{ files }, rows, moved, { laterSerials }] = await Promise.all([
     loadFiles(),
     import('../ledger/manifest-rows.ts'),
     import('../ledger/moved-manifest.ts'),
@@ -23,7 +23,7 @@ export async function loadFileJob(): Promise<FileJob> {
     // The gate imports this module during a run, when the package may have been replaced.
     import('../ledger/gate/listed-data.ts'),
   ]);
-  return { files, ...rows, ...moved, ...byRecord };
+  return { files, ...rows, ...moved, laterSerials };
 }
 
 /** Loads the adapter unless the playbook is known to have neither `items` nor an action on files. */
