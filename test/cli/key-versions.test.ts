@@ -168,6 +168,16 @@ describe('verify between two Vaults', () => {
     await fixture.json(5, 'verify', '--all');
   });
 
+  test('does not say that all versions match when the source no longer encrypts with the first one', async () => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 1);
+    await fixture.migrate(0);
+    for (const device of ['source', 'target']) fixture.rotate(device, 'orders');
+    const config = { method: 'POST', path: 'transit/keys/orders/config', body: { min_encryption_version: 2 } } as const;
+    fixture.vault('source', (engine) => engine.respond(config));
+    expect(JSON.parse((await fixture.keyferry('verify', '--json')).stdout).summary.same).toBe(0);
+  });
+
   test('does not say that all versions match when the source is deleted', async () => {
     const fixture = new Fixture('vault');
     fixture.create('orders', 2, { type: 'ecdsa-p256' });

@@ -19,6 +19,7 @@ interface Compared {
 export async function verifyVersions(run: Run, planned: KeyRecord, key: KeyRef, oldest: Compared): Promise<Compared> {
   const { device, settings } = boundDevice(run.devices, key.device);
   const proofs = settings.adapter === 'vault' ? await proofsOfSource(run, planned) : null;
+  if (proofs === 'refused') return { verification: verificationOf(null), error: null };
   if (proofs === null) {
     const hasOneVersion = planned.versions?.oldest === planned.versions?.latest;
     return hasOneVersion ? oldest : { verification: verificationOf(null), error: null };
@@ -31,7 +32,7 @@ export async function verifyVersions(run: Run, planned: KeyRecord, key: KeyRef, 
   return { verification, error: new KeyferryError('verification-failed', message) };
 }
 
-/** Returns null if the source is not open, no longer has the key, or may not use all its versions. */
+/** Returns null if the source is not open or no longer has the key, and `refused` if it may not use all versions. */
 async function proofsOfSource({ playbook: { over }, devices, salt }: Run, planned: KeyRecord): Promise<unknown> {
   const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
   if (source === undefined) return null;
@@ -39,6 +40,6 @@ async function proofsOfSource({ playbook: { over }, devices, salt }: Run, planne
   const result = await source.device
     .perform({ action: 'prove-versions', args, salt })
     .catch(onCode('key-not-found', null))
-    .catch(onCode('key-not-permitted', null));
-  return result?.outputs.proofs ?? null;
+    .catch(onCode('key-not-permitted', 'refused' as const));
+  return result === 'refused' ? result : (result?.outputs.proofs ?? null);
 }
