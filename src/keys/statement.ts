@@ -14,8 +14,20 @@ const PLACEHOLDERS: readonly RegExp[] = [
   /\bsays(?: name)?(?=[\s.]*$)|^\s*name\s*$/i,
 ];
 
-/** Returns null if the text can be the statement of a person. Otherwise returns the reason, as a part of a sentence. */
-export function whyNoStatement(text: string): string | null {
+/** People and spreadsheets write such words into the rows of the keys that are not cleared. */
+const STILL_OPEN =
+  /^\W*(?:not yet|pending|waiting|in progress)\b|^\W*(?:open|unknown|unclear|later)\W*$|^#[A-Z/0]+[!?]?$/i;
+/** Under `elsewhere`, these words mean that no other data exists. */
+const DENIAL = /^\W*(?:no|n|false|0|none|null|n\/?a)\W*$/i;
+
+/**
+ * Returns null if the text can be the statement of a person. Otherwise returns the reason, as a part of a sentence.
+ * `subject` is the name of the input that takes such a statement.
+ */
+export function whyNoStatement(text: string, subject = ''): string | null {
+  if (['trust', 'elsewhere'].includes(subject) && STILL_OPEN.test(text))
+    return 'it says that the question is still open';
+  if (subject === 'trust' && DENIAL.test(text)) return 'it does not say that the old key can go';
   for (const pattern of PLACEHOLDERS) {
     const [placeholder] = pattern.exec(text) ?? [];
     if (placeholder !== undefined) return `it still has the placeholder "${placeholder.trim()}"`;

@@ -2,7 +2,7 @@
  * A migration as its file and its lists say it now. Runs only tell what has happened, so the gate learns from here what
  * people have written down since. session/read-migration.ts finds and reads the files.
  */
-import type { Locator } from '../keys/key-record.ts';
+import type { Locator, NewName } from '../keys/key-record.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
 import type { ManifestRows } from './manifest-rows.ts';
 
@@ -45,6 +45,7 @@ export interface CurrentMigration {
 export interface Choices extends Omit<Consent, 'trust'> {
   /** The name of the new device. */
   readonly to: string;
+  readonly inputs: Readonly<Record<string, string>>;
   /** The input `after_days`, if the migration has it. */
   readonly waitingDays: number | undefined;
   /** True if the migration has that input, even with a value that is no number of days. */
@@ -66,6 +67,7 @@ export interface Choices extends Omit<Consent, 'trust'> {
    * about the key. With `planned`, the key must still be in the wave that it had in a plan.
    */
   whyUnlisted(key: NamedObject, planned?: { readonly wave?: string | undefined }): string | null;
+  newNameOf(key: NamedObject): NewName | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */

@@ -331,14 +331,14 @@ export class Ledger {
   awaitsCutOver(entry: KeyEntry, versions = entry.versions): boolean {
     const { locator, arrival, uses } = entry;
     const adapter = this.devices.get(locator.serial)?.device.adapter ?? '';
-    if (arrival?.kind !== 'successor' || PKCS11_ADAPTERS.includes(adapter) || !canReadData(locator.class, uses))
-      return false;
+    if (arrival?.kind !== 'successor' || PKCS11_ADAPTERS.includes(adapter)) return false;
     if (this.migrationsOf(locator.serial).length === 0) return false;
     if (entry.isRotatedSinceCutOver(versions)) return true;
     if (entry.cutOver === arrival.by.run) return false;
     // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
     const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
     if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
+    if (!canReadData(locator.class, uses)) return false;
     const files = this.filesOf(entry);
     return files.length === 0 || files.some(({ place }) => place !== 'in-place');
   }

@@ -70,14 +70,14 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
 
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
 export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
-  asStatement(elsewhere);
+  asStatement(elsewhere, 'elsewhere');
 
-const asStatement = (text: unknown): string | undefined =>
-  typeof text === 'string' && whyNoStatement(text) === null ? text : undefined;
+const asStatement = (text: unknown, subject: string): string | undefined =>
+  typeof text === 'string' && whyNoStatement(text, subject) === null ? text : undefined;
 
 export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent => ({
   statement: statementIn(inputs),
-  trust: asStatement(inputs.trust),
+  trust: asStatement(inputs.trust, 'trust'),
   allowedLosses: lossesIn(inputs.allow_lost),
 });
 

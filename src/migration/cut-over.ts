@@ -36,7 +36,9 @@ export async function recordCutOver(
 /** Returns null if the key cannot have its cut-over yet, or if the ledger has it already. */
 function lineOf(key: KeyEntry, latestVersion: number | undefined, ledger: Ledger): RecordLine | null {
   const { locator, kind, kcv, exportable, uses, versions, arrival } = key;
-  if (arrival?.kind !== 'successor' || !canReadData(locator.class, uses)) return null;
+  if (arrival?.kind !== 'successor') return null;
+  const isRotated = (latestVersion ?? 0) > (key.replacedVersion ?? Number.POSITIVE_INFINITY);
+  if (!canReadData(locator.class, uses) && !isRotated) return null;
   const files = ledger.filesOf(key);
   if (files.some(({ place }) => place !== 'in-place')) return null;
   if (!ledger.awaitsCutOver(key) && latestVersion === key.cutOverVersion) return null;

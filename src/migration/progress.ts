@@ -137,6 +137,12 @@ export async function resumeOwnRuns(
       await caller.notice(`${message} ${hint}`);
       continue;
     }
+    if (isOwn && digest === undefined && stage !== 'share' && (await hasOtherWaves(options, run))) {
+      await caller.notice(
+        `Run ${run} (${record.plan.playbook}) is unfinished, and has keys of another wave. Continue it with: keyferry resume ${run}`,
+      );
+      continue;
+    }
     if (!isOwn || options.dryRun) {
       const isOthers = owner !== undefined && owner !== migration.migration && !record.isRollback;
       const way = isOthers
@@ -159,6 +165,21 @@ export async function resumeOwnRuns(
     if (!isOver(result.state)) break;
   }
   return results;
+}
+
+async function hasOtherWaves({ home, wave }: MigrationOptions, run: string): Promise<boolean> {
+  if (wave === undefined) return false;
+  const { isInWave } = await import('../plan/read-key-list.ts');
+  return await readRun(home, run, async (journal, isOwned) => {
+    for await (const { item } of readRunRecord(journal, isOwned).items()) {
+      const { source, action } = item;
+      if (action !== 'move' || source.kind !== 'key') continue;
+      // Public keys and other objects follow their keys, and have no wave of their own.
+      const hasRow = source.wave !== undefined || ['secret', 'private'].includes(source.record.class);
+      if (hasRow && !isInWave(source, wave)) return true;
+    }
+    return false;
+  });
 }
 
 /** Adds the waiting time of today's playbook to the typed inputs, unless the operator has chosen one. */

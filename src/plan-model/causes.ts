@@ -39,10 +39,15 @@ export const NO_CUT_OVER =
 export const ROTATED_SINCE_CUT_OVER =
   'it was rotated after the cut-over, so an application may still encrypt with it; when all have changed to the successor, run keyferry migrate --cut-over again';
 
-export const lacksCutOver = (reason: string): boolean => reason === NO_CUT_OVER || reason === ROTATED_SINCE_CUT_OVER;
+/** For a key that reads no data, and so needs a cut-over only after a rotation. */
+export const ROTATED_SINCE_REPLACEMENT =
+  'it was rotated after it was replaced, so an application may still sign with it; when all have changed to the successor, run keyferry migrate --cut-over';
+
+export const lacksCutOver = (reason: string): boolean =>
+  [NO_CUT_OVER, ROTATED_SINCE_CUT_OVER, ROTATED_SINCE_REPLACEMENT].includes(reason);
 
 export const lacksStatement = (reason: string): boolean =>
-  [NO_STATEMENT, EARLIER_NO_STATEMENT].includes(reason) || lacksCutOver(reason);
+  [NO_STATEMENT, EARLIER_NO_STATEMENT, NO_CUT_OVER, ROTATED_SINCE_CUT_OVER].includes(reason);
 
 /** The start of a plan's warning about data that may be lost. Pages show such a warning as a problem. */
 export const OPEN_DATA = 'data may still need ';

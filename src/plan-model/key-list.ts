@@ -53,16 +53,21 @@ export type KeyList =
 
 /** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
 export const statementOf = (listing: Listing = {}): string | undefined =>
-  statementUnder(listing, (title) => title.toLowerCase() === 'elsewhere');
+  statementUnder(listing, 'elsewhere', (title) => title.toLowerCase() === 'elsewhere');
 
 /** A column `trust` is the user's own. */
 export const isTrustColumn = (title: string): boolean => /^trust[\s_-]statement$/i.test(title);
 
-export const trustStatementOf = (listing: Listing): string | undefined => statementUnder(listing, isTrustColumn);
+export const trustStatementOf = (listing: Listing): string | undefined =>
+  statementUnder(listing, 'trust', isTrustColumn);
 
-function statementUnder({ columns = {} }: Listing, isMeant: (title: string) => boolean): string | undefined {
+function statementUnder(
+  { columns = {} }: Listing,
+  subject: string,
+  isMeant: (title: string) => boolean,
+): string | undefined {
   const [, text] = Object.entries(columns).find(([title]) => isMeant(title)) ?? [];
-  return text !== undefined && whyNoStatement(text) === null ? text : undefined;
+  return text !== undefined && whyNoStatement(text, subject) === null ? text : undefined;
 }
 
 /** Returns undefined if the key keeps its name. */

@@ -86,7 +86,7 @@ export async function readKeyList(
   throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
 }
 
-export const isInWave = (row: KeyRow, wave: string | undefined): boolean =>
+export const isInWave = (row: Pick<KeyRow, 'wave'>, wave: string | undefined): boolean =>
   wave === undefined || row.wave?.toLowerCase() === wave.normalize().toLowerCase();
 
 /** Waves whose names differ only in a number are due in the order of these numbers, and others in that of the list. */

@@ -109,7 +109,7 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
 export function requireStatements(playbook: Playbook, inputs: Readonly<Record<string, Json>>): void {
   for (const name of statementInputs(playbook)) {
     const text = inputs[name];
-    const why = typeof text === 'string' && text !== '' ? whyNoStatement(text) : null;
+    const why = typeof text === 'string' && text !== '' ? whyNoStatement(text, name) : null;
     if (why === null) continue;
     throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
       hint: 'Write in your own words what is true, and who says so.',
@@ -149,7 +149,11 @@ function fallback(
 }
 
 /** Returns undefined if the text is not a valid value for this input. */
-function readInput(text: string, spec: InputSpec, folder: string | undefined): string | number | boolean | undefined {
+export function readInput(
+  text: string,
+  spec: InputSpec,
+  folder: string | undefined,
+): string | number | boolean | undefined {
   const value = readTyped(text, spec.type, folder);
   const size = typeof value === 'string' ? value.trim().length : Number(value);
   if (spec.minimum !== undefined && size < spec.minimum) return undefined;

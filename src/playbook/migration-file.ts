@@ -158,7 +158,7 @@ function checkTrust(root: SourceNode | undefined, problems: Problems): void {
   const list = fieldOf(root, 'trust');
   for (const entry of list?.kind === 'list' ? list.items : []) {
     const text = textOf(fieldOf(entry, 'statement'));
-    const why = text === undefined ? null : whyNoStatement(text);
+    const why = text === undefined ? null : whyNoStatement(text, 'trust');
     if (why === null) continue;
     problems.add(entry.place, `this is no statement, because ${why}`, 'write what is true, and who says so');
   }

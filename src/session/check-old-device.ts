@@ -135,7 +135,7 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
 /** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
 function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: SessionOptions['input']): void {
   for (const [name, text] of Object.entries({ elsewhere, trust })) {
-    const why = text === '' ? null : whyNoStatement(text);
+    const why = text === '' ? null : whyNoStatement(text, name);
     if (why === null) continue;
     throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
       hint: 'Write in your own words what is true, and who says so.',

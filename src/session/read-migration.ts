@@ -203,6 +203,7 @@ async function choicesOf(
     certificates,
     escrow,
     to,
+    inputs,
     waitingDays: /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined,
     hasWaitingTime: inputs.after_days !== undefined,
     quorum: approval?.quorum ?? 0,
@@ -216,6 +217,7 @@ async function choicesOf(
       const isMoved = planned !== undefined && wave.toLowerCase() !== (planned.wave ?? '').toLowerCase();
       return isMoved ? `it is in another wave of ${shown(keys)} now` : null;
     },
+    newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     trustIn(key) {
       const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;

@@ -26,9 +26,10 @@ export async function watchMigration(
       reading ??= readAgain();
       await reading;
     }
-    // A file that cannot be read has no name, and may be this migration.
+    // The migration may have been renamed. A file that cannot be read has no name, and may be this migration too.
     const own =
-      found.migrations.find(({ name }) => name === migration) ?? found.migrations.find(({ name }) => name === null);
+      found.migrations.find(({ name }) => name === migration) ??
+      found.migrations.find(({ name, from }) => name === null || plan.devices.some((device) => device.name === from));
     return isWorker && own?.choices === undefined ? undefined : own;
   };
 }

@@ -31,6 +31,20 @@ test.each<[string, readonly string[], (fixture: MigrationFixture) => void]>([
   ['left behind by Anna Berg', ['pay-0002'], leaveFirst],
   ['no longer in keys.csv', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0002,1\n')],
   ['in another wave', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0001,2\npay-0002,1\n')],
+  [
+    'another name now',
+    ['pay-0002'],
+    (fixture) => fixture.write('keys.csv', 'label,wave,new-label\npay-0001,1,first\npay-0002,1,\n'),
+  ],
+  ['input extractable has changed', [], (fixture) => fixture.describe(LISTS.replace(' }', ', extractable: true }'))],
+  [
+    'it must stay here',
+    ['pay-0002'],
+    (fixture) => {
+      fixture.write('migration.yaml', `keyferry: 1\nmigration: renamed\nfrom: source\nto: target\n${LISTS}\n`);
+      leaveFirst(fixture);
+    },
+  ],
   ['a quorum of 3', [], (fixture) => fixture.describe(`${LISTS}\napproval: { quorum: 3 }`)],
   ['cannot be read', [], (fixture) => fixture.describe('leave: [')],
   [
@@ -74,4 +88,19 @@ test.each([
   const { code, stderr } = await fixture.keyferry('migrate', '--yes');
   expect([code, stderr]).toEqual([0, expect.stringMatching(/pay-0001 .*left behind by Anna Berg/)]);
   expect(await objects()).toEqual(labels);
+});
+
+test('a command for one wave does not continue the signed destruction of another wave', async () => {
+  const fixture = await twoKeys('');
+  fixture.write('keys.csv', 'label,wave\npay-0001,1\npay-0002,2\n');
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  const destroy = (code: number, wave: string) =>
+    fixture.retire(code, 3, '--skip-wait', '--wave', wave, '-i', 'elsewhere=nothing, says Anna');
+  await destroy(4, '2');
+  await fixture.sign();
+  await destroy(4, '1');
+  expect(await fixture.labels('source')).toEqual(['pay-0001', 'pay-0002']);
+  await destroy(0, '2');
+  expect(await fixture.labels('source')).toEqual(['pay-0001']);
 });

@@ -4,10 +4,14 @@ import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { pemBlock } from '../../src/encoding/pem.ts';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
+import { inHsm } from '../sequences/device-keys.ts';
 import { STORES } from '../sequences/stores.ts';
+import { template } from '../support/cryptoki-templates.ts';
+import { SimulatedDeks } from '../support/kek-fixture.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
 
 const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
@@ -208,4 +212,48 @@ test('without a migration, step 1 only warns, and check and any destruction need
   await fixture.json(0, 'plan', 'delete.yaml', '-i', `trust=${SAID}`, '--out', 'delete.plan');
   await fixture.json(0, 'run', 'delete.plan', '--yes');
   expect(await fixture.labels('source')).toEqual([]);
+});
+
+test('a cell that says no, or not yet, clears no key', async () => {
+  const fixture = await replaced();
+  fixture.describe(`${INPUTS}\nkeys: keys.csv`);
+  for (const cell of ['no', 'FALSE', '0', '#N/A', 'Not yet. Ask Bert', 'pending']) {
+    fixture.write('keys.csv', `label,trust-statement\nksk,${cell}\nwallet,No verifier is left says Anna\n`);
+    expect([cell, (await check(fixture, 5)).counts]).toEqual([cell, { replaced: 1, 'open-trust': 1 }]);
+  }
+});
+
+test('a Vault signer that is rotated after its statement needs a cut-over', async () => {
+  const fixture = new SimulatedDeks('vault', 'pkcs11');
+  fixture.vault('source', 'keys/ksk', { type: 'ecdsa-p256' });
+  fixture.describe(`${INPUTS}\ntrust: [{ keys: [ksk], statement: "${SAID}" }]`);
+  await fixture.migrate(0);
+  for (const _ of [1, 2]) {
+    fixture.vault('source', 'keys/ksk/rotate');
+    expect(waits(await fixture.migrate(4))).toEqual(['cut-over']);
+    await fixture.migrate(0, '--cut-over');
+  }
+});
+
+test('its public key shows a signer after step 1, although the state directory is lost', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
+  await fixture.labels('source');
+  const name = { TOKEN: true, LABEL: 'ksk', ID: Uint8Array.of(1) };
+  await inHsm(join(fixture.dir, 'simulated/source'), ({ module, session }) =>
+    module.C_GenerateKeyPair(
+      session,
+      { type: CKM.RSA_PKCS_KEY_PAIR_GEN },
+      template({ ...name, MODULUS_BITS: 2048, VERIFY: true, ENCRYPT: true }),
+      template({ ...name, SIGN: true, DECRYPT: true, SENSITIVE: true, EXTRACTABLE: false }),
+    ),
+  );
+  fixture.describe(INPUTS.replace(' }', ', allow_lost: unwrap }'));
+  await fixture.migrate(4);
+  fixture.certify();
+  await fixture.migrate(4);
+  await fixture.json(0, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=ksk', '--yes');
+  expect(await fixture.labels('source', 'key.sign')).toEqual([]);
+  rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+  await fixture.json(0, 'run', 'replace-signing-keys', '-i', 'prefix=ksk', '-i', 'folder=requests', '--yes');
+  expect((await check(fixture, 5)).counts).toEqual({ 'open-trust': 1 });
 });

@@ -118,14 +118,21 @@ function rewrite(stateDir: string, label: string, pack: (object: PackedObject) =
 /** Stores a data object in the place of those with its label. */
 export async function storeInHsm(stateDir: string, label: string, content: Uint8Array): Promise<void> {
   deleteFromHsm(stateDir, label);
-  const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial: serialIn(stateDir) }));
-  const { module, session } = aModule({ stateDir, personality: { tokens } });
-  try {
+  await inHsm(stateDir, ({ module, session }) =>
     module.C_CreateObject(
       session,
       template({ CLASS: CKO.DATA, TOKEN: true, PRIVATE: true, LABEL: label, VALUE: content }),
-    );
+    ),
+  );
+}
+
+/** Calls the module of a simulated HSM as an application does. */
+export async function inHsm(stateDir: string, use: (opened: ReturnType<typeof aModule>) => unknown): Promise<void> {
+  const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial: serialIn(stateDir) }));
+  const opened = aModule({ stateDir, personality: { tokens } });
+  try {
+    await use(opened);
   } finally {
-    await module.close();
+    await opened.module.close();
   }
 }

@@ -17,7 +17,7 @@
  */
 
 import { dirname, relative } from 'node:path';
-import { type BoundDevice, isKind } from '../../device/adapter.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { isOneDevice } from '../../device/serial-numbers.ts';
 import { formsOfName } from '../../keys/key-name.ts';
@@ -31,7 +31,12 @@ import {
   USAGE_ATTRIBUTES,
   usesIn,
 } from '../../keys/key-record.ts';
-import { NO_CUT_OVER, NO_STATEMENT, ROTATED_SINCE_CUT_OVER } from '../../plan-model/causes.ts';
+import {
+  NO_CUT_OVER,
+  NO_STATEMENT,
+  ROTATED_SINCE_CUT_OVER,
+  ROTATED_SINCE_REPLACEMENT,
+} from '../../plan-model/causes.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { hasMaterial, materialOf, readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
@@ -44,6 +49,7 @@ import { importingService, isImportedCopy, type Scene, serviceNeed, whyServiceNe
 import { DeviceIndex } from './device-index.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 import { NO_NEEDS, type OpenFolders, pairNeeds } from './folder-pairs.ts';
+import { hasEverSigned } from './former-signer.ts';
 import type { ListedData } from './listed-data.ts';
 import { OldKey } from './old-key.ts';
 import { hasOtherFormat, hasReadingCopy, otherFormatReason } from './other-format.ts';
@@ -457,7 +463,7 @@ export class Gate {
     const seen = old.entry?.arrivals.find(({ locator }) => locator.serial === holder?.bound.description.serial);
     const successor = [fresh, seen, old.entry?.successor].find((each) => each?.kind === 'successor')?.locator;
     if (successor === undefined) return undefined;
-    const couldSign = old.uses.includes('sign') || (await hasInheritedSigning(holder, successor));
+    const couldSign = await hasEverSigned(old, { holder: holder?.bound, successor, ledger: this.ledger });
     const successorRoles = async () => (holder === undefined ? [] : await this.#rolesOf(holder, successor, record));
     const own = this.#indexOf(question.device);
     const answer = await this.#trust.judge({ record, own, couldSign, given, successorRoles });
@@ -559,7 +565,10 @@ export class Gate {
 
   /** Data that no list names can exist anywhere, so only a person can say that nothing else needs a replaced key. */
   #whyUnlisted({ record, uses, entry, bound }: OldKey, { statement }: KeyQuestion): string | null {
-    if (!canReadData(record.class, uses)) return null;
+    if (!canReadData(record.class, uses))
+      return entry !== undefined && this.ledger.awaitsCutOver(entry, record.versions)
+        ? ROTATED_SINCE_REPLACEMENT
+        : null;
     if ((statement ?? this.ledger.statementOf(record)) === null) return NO_STATEMENT;
     if (entry !== undefined && this.ledger.awaitsCutOver(entry, record.versions))
       return entry.isRotatedSinceCutOver(record.versions) ? ROTATED_SINCE_CUT_OVER : NO_CUT_OVER;
@@ -596,16 +605,6 @@ function withExpiry(way: Way): Way {
   return end === undefined
     ? way
     : { ...way, finding: 'expiring', reason: `${way.reason}, but expires there at ${end}` };
-}
-
-/**
- * On a PKCS#11 device, a successor gets the uses of its old key. So it shows that the old key could sign, also if the
- * state directory has lost the run that switched this use off.
- */
-async function hasInheritedSigning(holder: DeviceIndex | undefined, successor: Locator): Promise<boolean> {
-  if (holder === undefined || !isKind(holder.bound.settings, 'pkcs11')) return false;
-  const record = await readIfThere(holder.bound, refOn(holder.bound, { ...successor, fingerprint: null }));
-  return record?.attributes.sign === true;
 }
 
 /** True if the material of the key is somewhere else, whatever else is wrong there. */

@@ -77,7 +77,10 @@ export class TrustNeed {
     const [ambiguous] = statements;
     if (ambiguous !== undefined) return { state: 'open', reason: whyAmbiguous(ambiguous, record) };
     const [migration] = this.#ledger.migrationsOf(record.locator.serial);
-    const place = migration === undefined ? 'with -i trust=…' : `under trust in ${migration.file}`;
+    const place =
+      migration === undefined
+        ? 'with -i trust=… in a new command; a playbook of your own must declare that input'
+        : `under trust in ${migration.file}`;
     return { state: 'open', reason: `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${place}` };
   }
 

@@ -8,12 +8,14 @@ import { DAY_MS, dayOf, retirementOf } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
+import { readInput } from '../../playbook/inputs.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 
 type PlannedRun = Pick<RunBasis, 'plan' | 'playbook' | 'clock'>;
 
 /** For the stages that copy or replace the objects of the old device. */
-export function whyNotMigrated(run: PlannedRun, { source }: PlanItem, migration: CurrentMigration): string | null {
+export function whyNotMigrated(run: PlannedRun, item: PlanItem, migration: CurrentMigration): string | null {
+  const { source } = item;
   if (source.kind !== 'key') return null;
   const { choices, file } = migration;
   if (choices === undefined) return migration.problem ?? `${file} cannot be read`;
@@ -21,13 +23,39 @@ export function whyNotMigrated(run: PlannedRun, { source }: PlanItem, migration:
   const dropped = run.plan.devices.find(({ role, name }) => role in run.playbook.devices && !devices.includes(name));
   if (dropped !== undefined) return `${file} no longer names ${dropped.name} for this stage`;
   const key = namedKey(source.record);
-  const reason = choices.whyLeft(key) ?? whyTooFewSignatures(run, choices);
+  const reason = choices.whyLeft(key) ?? whyTooFewSignatures(run, choices) ?? whyOtherInputs(run, choices);
   // The public key of a pair has no row of its own.
   if (reason !== null || key.class === 'public') return reason;
-  if (!isObjectClass(key.class)) return choices.whyUnlisted(key, source);
+  if (!isObjectClass(key.class)) return choices.whyUnlisted(key, source) ?? whyRenamed(run, item, choices);
   // Rows of several waves can name one object, and a row can call a lone public key "public".
   if (key.class === 'public-key' && choices.whyUnlisted({ ...key, class: 'public' }) === null) return null;
   return choices.whyUnlisted(key);
+}
+
+/** An input that was typed for the run, or saved in a plan file, counts more than the file of the migration. */
+function whyOtherInputs({ plan, playbook }: PlannedRun, { inputs }: Choices): string | null {
+  if (plan.migrationPlan !== undefined || plan.typedInputs === undefined) return null;
+  for (const [name, spec] of Object.entries(playbook.inputs)) {
+    if (spec.type === 'secret' || spec.type === 'path' || plan.typedInputs.includes(name)) continue;
+    // The stage sets these inputs itself.
+    if (name === 'prefix' || (name === 'extractable' && isEscrow(plan))) continue;
+    const text = inputs[name];
+    const value = text === undefined ? spec.default : readInput(text, spec, undefined);
+    if (value !== plan.inputs[name]) return `the input ${name} has changed since this run was planned`;
+  }
+  return null;
+}
+
+function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): string | null {
+  const { source } = item;
+  // A key that has or had a successor keeps the name of that successor, whatever the list says.
+  if (source.kind !== 'key' || item.action !== 'move' || item.refutes || item.successor || isEscrow(plan)) return null;
+  const { record, newName: planned } = source;
+  const listed = choices.newNameOf(namedKey(record));
+  const version = record.versionOf === undefined ? '' : record.label.slice(record.versionOf.length);
+  const labels = listed?.label === undefined ? [record.label] : [listed.label, listed.label + version];
+  const hasId = listed?.id === undefined || record.versionOf !== undefined || listed.id === (planned?.id ?? record.id);
+  return labels.includes(planned?.label ?? record.label) && hasId ? null : 'the list of keys gives it another name now';
 }
 
 /** For the steps of `retire`. ledger/gate/withdrawn.ts looks at the lists and the statements. */
