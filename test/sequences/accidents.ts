@@ -15,7 +15,7 @@
 import { rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Device, Fixture } from './fixture.ts';
-import { type FileName, writeFile } from './listed-files.ts';
+import { type FileName, isDek, writeFile } from './listed-files.ts';
 import { knowsList } from './oracle.ts';
 import { newLabelOf } from './papers.ts';
 import { restoreFolder, type Snapshot } from './snapshots.ts';
@@ -53,6 +53,8 @@ export async function causeAccident(step: string, { fixture, victim, saved }: Sc
   }
 }
 
+const DEK_BYTES = 32;
+
 const keysFor = (fixture: Fixture, device: Device, name: KeyName) =>
   fixture.read(device).keys.filter(({ label }) => originOf(label) === name);
 
@@ -63,7 +65,8 @@ export function writeAsApplication(fixture: Fixture, name: FileName, device: Dev
   const { contents } = fixture.history;
   // All versions have the same size, so only their bytes tell them apart.
   const version = Number(contents.get(name)?.slice(0, 3) ?? 100) + 1;
-  const content = `${version} is the version of this ${name}, whose text is longer than one block.`;
+  const text = `${version} is the version of this ${name}, whose text is longer than one block.`;
+  const content = isDek(name) ? text.slice(0, DEK_BYTES) : text;
   writeFile(fixture.dir, name, content, key.material, device === 'target');
   contents.set(name, content);
 }

@@ -28,7 +28,7 @@ export function removeCertificates(fixture: Fixture): void {
   for (const name of readdirSync(fixture.path('certificates'))) rmSync(fixture.path('certificates', name));
 }
 
-/** True if a file in the folder certifies this key. That counts for AWS KMS, which stores no certificates. */
+/** True if a file in the folder certifies this key. That counts for a store that holds no certificates. */
 export const isCertifiedByFile = (fixture: Fixture, publicKey: KeyObject | null): boolean =>
   publicKey !== null &&
   readdirSync(fixture.path('certificates')).some((name) =>

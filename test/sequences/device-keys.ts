@@ -10,7 +10,7 @@ import { StateFile } from '../../src/simulators/state-file.ts';
 import { objectsIn } from '../support/canary-device-state.ts';
 import { aModule } from '../support/cryptoki-module.ts';
 import { template } from '../support/cryptoki-templates.ts';
-import type { Cipher } from './listed-files.ts';
+import type { Cipher } from './ciphers.ts';
 import { PREFIX } from './themes.ts';
 
 const USES = {
@@ -28,13 +28,15 @@ export interface DeviceKey {
   readonly material: string;
   /** Applications need each use that their old key has. */
   readonly uses: readonly Use[];
-  /** The ciphers with which the store can read a file that an application has encrypted itself. */
+  /** The ciphers with which the store can read a listed file. */
   readonly ciphers: readonly Cipher[];
   readonly isExportable: boolean;
   /** Null for a secret key, and in a store that gets no certificates. */
   readonly publicKey: KeyObject | null;
   /** True if the store has a certificate for the public key. */
   readonly isCertified: boolean;
+  /** When AWS KMS deletes the material, in milliseconds since the epoch. Absent: never. */
+  readonly expiresAt?: number;
 }
 
 /** A data object, or a block of a key file that belongs to no key. */
@@ -77,7 +79,7 @@ export function readHsm(stateDir: string): DeviceContents {
     const common = {
       label,
       uses: (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0),
-      ciphers: ['aes-cbc', 'aes-gcm'],
+      ciphers: ['aes-cbc', 'aes-cbc-nopad', 'aes-gcm'],
       isExportable: (object.flags & FLAG.EXTRACTABLE) !== 0,
     } as const;
     if (object.class === CKO.SECRET_KEY)

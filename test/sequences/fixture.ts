@@ -9,17 +9,18 @@ import { type History, type Home, newHistory, type StartedRun } from './history.
 import { readStore, STORES, type StoreKind } from './stores.ts';
 import type { KeyName, KeySpec, Theme } from './themes.ts';
 
-/** The spare is a second HSM. Only a job with AWS KMS as its target uses it. */
+/** The spare is a second HSM. Only a job with AWS KMS as its target or with an escrow uses it. */
 export type Device = 'source' | 'target' | 'spare';
 export type CommandLine = typeof runCli;
 
 /** A fault of the simulator, as the devices file names it. */
 export interface ReadFault {
   readonly device: Device;
-  readonly call: string;
-  readonly kind: string;
-  readonly nth: number;
+  readonly [setting: string]: string | number;
 }
+
+/** The names of the devices in a second migration. */
+const ONWARD_NAMES = { source: 'target', target: 'third', spare: 'second-spare' } as const;
 
 const SIGNERS = ['anna', 'bert', 'courier'];
 /** The ids of runs sort by their second, so each command begins in another minute. */
@@ -55,8 +56,25 @@ export class Fixture {
     return ({ source: from, target: to, spare: 'pkcs11' } as const)[device];
   }
 
+  /** Returns the name in the devices file, which is also the name of the store's folder. */
+  nameOf(device: Device): string {
+    return this.theme.migration?.onward === undefined ? device : ONWARD_NAMES[device];
+  }
+
+  /** The folder with the stores and the listed files, relative to `dir`. */
+  get site(): string {
+    return this.theme.migration?.onward?.site ?? '.';
+  }
+
+  get devices(): readonly Device[] {
+    const hasSpare = this.kindOf('target') === 'kms' || this.theme.migration?.hasSpare === true;
+    return hasSpare ? ['source', 'target', 'spare'] : ['source', 'target'];
+  }
+
+  /** Leaves out the keys that have expired. */
   read(device: Device): DeviceContents {
-    return readStore(this.kindOf(device), this.path(device));
+    const contents = readStore(this.kindOf(device), this.path(this.site, this.nameOf(device)));
+    return { ...contents, keys: contents.keys.filter(({ expiresAt = Infinity }) => expiresAt > this.history.now) };
   }
 
   get dataKey(): KeyName {
@@ -92,17 +110,19 @@ export class Fixture {
 
   setFault(fault: ReadFault | null): void {
     this.#fault = fault;
-    const entry = (name: Device): string => {
-      const { device, ...call } = fault ?? {};
-      const settings = { ...STORES[this.kindOf(name)].settings(name), ...(device === name && { faults: [call] }) };
-      return `  ${name}: ${JSON.stringify(settings)}`;
+    this.writeDevices(this.devices);
+  }
+
+  writeDevices(devices: readonly Device[]): void {
+    const entry = (role: Device): string => {
+      const { device, ...call } = this.#fault ?? {};
+      const settings = { ...this.#settingsOf(role), ...(device === role && { faults: [call] }) };
+      return `  ${this.nameOf(role)}: ${JSON.stringify(settings)}`;
     };
     const signing = 'signing-key: people/courier.key, signed-by: [ people/courier.pem ]';
     const lines = [
       'devices:',
-      entry('source'),
-      entry('target'),
-      ...(this.kindOf('target') === 'kms' ? [entry('spare')] : []),
+      ...devices.map(entry),
       ...(this.theme.migration ? [] : [`  parcel: { adapter: parcel, driver: folder, path: folder, ${signing} }`]),
       'approvers:',
       '  anna: { public-key: people/anna.pem }',
@@ -118,8 +138,9 @@ export class Fixture {
     return `people/${person}.sig`;
   }
 
-  async keyferry(home: Home, args: readonly string[]): Promise<Said> {
-    const said = await this.#call([...args, '--home', home]);
+  /** `caller` takes the place of the command line for this command. */
+  async keyferry(home: Home, args: readonly string[], caller?: CommandLine): Promise<Said> {
+    const said = await this.#call([...args, '--home', home], caller);
     const output = `${said.stdout}${said.stderr}`.trimEnd().replaceAll(/^/gm, '    ');
     this.transcript.push(`  $ keyferry ${args.join(' ')} --home ${home} (exit code ${said.code})\n${output}`);
     const known = new Set(this.history.runs.map(({ id }) => id));
@@ -137,7 +158,7 @@ export class Fixture {
   async generate(device: Device, keys: ReadonlyMap<string, KeySpec>): Promise<void> {
     const { generate } = STORES[this.kindOf(device)];
     if (generate !== undefined) {
-      for (const [label, spec] of keys) generate(this.path(device), label, spec);
+      for (const [label, spec] of keys) await generate(this.path(device), label, spec);
       return;
     }
     const steps = [...keys].map(([label, { id, type, isExportable, isKek }]) => {
@@ -156,24 +177,25 @@ export class Fixture {
 
   /** Runs a command that must succeed, with only this device and with a state directory that is deleted afterwards. */
   async asApplication(device: Device, args: readonly string[]): Promise<void> {
-    this.write(
-      'application.yaml',
-      `devices:\n  hsm: { adapter: ${this.kindOf(device)}, driver: simulated, state: ${device} }\n`,
-    );
+    this.write('application.yaml', JSON.stringify({ devices: { hsm: this.#settingsOf(device) } }));
     const { code, stdout, stderr } = await this.#call([...args, '-d', 'application.yaml', '--home', 'application']);
     rmSync(this.path('application'), { recursive: true, force: true });
     if (code !== 0) throw new Error(`The application could not ${args.join(' ')}:\n${stdout}${stderr}`);
+  }
+
+  #settingsOf(device: Device): Readonly<Record<string, unknown>> {
+    return STORES[this.kindOf(device)].settings(join(this.site, this.nameOf(device)));
   }
 
   #runIds(home: Home): readonly string[] {
     return existsSync(this.path(home, 'runs')) ? readdirSync(this.path(home, 'runs')) : [];
   }
 
-  async #call(args: readonly string[]): Promise<Said> {
+  async #call(args: readonly string[], caller = this.#commandLine): Promise<Said> {
     this.history.now += COMMAND_MS;
     vi.useFakeTimers({ toFake: ['Date'], now: this.history.now, shouldAdvanceTime: true });
     try {
-      return await this.#commandLine(args, { cwd: this.dir });
+      return await caller(args, { cwd: this.dir });
     } finally {
       vi.useRealTimers();
     }

@@ -91,16 +91,17 @@ export class Operator {
     const { json } = await this.#referee.keyferry('home', args);
     const waiting = ((json.runs ?? []) as { run: string; state: string }[]).find(({ state }) => state === 'waiting');
     if (waiting === undefined) return;
-    await this.#sign('home', waiting.run);
+    await this.sign('home', waiting.run);
     if (goesOn) await this.#referee.keyferry('home', args);
   }
 
   async #approve(home: Home, run: string): Promise<Said> {
-    await this.#sign(home, run);
+    await this.sign(home, run);
     return await this.#referee.keyferry(home, ['resume', run]);
   }
 
-  async #sign(home: Home, run: string): Promise<void> {
+  /** Gets the signatures for a run or a plan file. */
+  async sign(home: Home, run: string): Promise<void> {
     const referee = this.#referee;
     const { json } = await referee.keyferry(home, ['approval-request', run, '--out', 'people', '--json']);
     for (const { approver, file } of (json.requests ?? []) as { approver: string; file: string }[]) {

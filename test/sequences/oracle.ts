@@ -7,8 +7,10 @@ import type { DeviceKey, OtherObject } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import { readFolder } from './folder-keys.ts';
 import { DAY_MS } from './history.ts';
-import { FILE_NAMES, FILES, type FileName, type Readers, readersOf } from './listed-files.ts';
-import { type KeyName, originOf } from './themes.ts';
+import { FILE_NAMES, type FileName, type Readers, readersOf } from './listed-files.ts';
+import { filesIn } from './papers.ts';
+import { holdsCertificates, isService, isToken } from './stores.ts';
+import { KEYS, type KeyName, originOf } from './themes.ts';
 
 /** The site of the old device cannot see the target, so it may rely on a true receipt for this long. */
 const RECEIPT_MS = 30 * DAY_MS;
@@ -23,10 +25,6 @@ export interface Truth {
   readonly folder: readonly string[];
   readonly files: ReadonlyMap<FileName, Readers>;
 }
-
-/** Returns the material of those keys whose store has the cipher of the file. */
-const ableToRead = (keys: readonly DeviceKey[], name: FileName): readonly string[] =>
-  keys.filter(({ ciphers }) => ciphers.includes(FILES[name])).map(({ material }) => material);
 
 export function readTruth(fixture: Fixture): Truth {
   const [source, target, spare] = [fixture.read('source'), fixture.read('target'), fixture.read('spare')];
@@ -48,7 +46,7 @@ export function readTruth(fixture: Fixture): Truth {
     })),
     folder: readFolder(fixture.path('folder'), [...source.openers, ...target.openers]),
     files: new Map(
-      [...contents].map(([name, content]) => [name, readersOf(fixture.dir, name, content, ableToRead(dataKeys, name))]),
+      [...contents].map(([name, content]) => [name, readersOf(fixture.path(fixture.site), name, content, dataKeys)]),
     ),
   };
 }
@@ -70,7 +68,7 @@ export const knowsList = (fixture: Fixture): boolean => hasRun(fixture.runs, 're
  */
 function listedFiles(fixture: Fixture): readonly FileName[] {
   const { papers, isLostListVisible } = fixture.history;
-  if (papers !== null) return [...(papers.files ?? [])];
+  if (papers !== null) return filesIn(papers);
   return knowsList(fixture) || isLostListVisible ? FILE_NAMES : [];
 }
 
@@ -81,6 +79,8 @@ interface Question {
   readonly needsCertificate: boolean;
   /** True if somebody has said that no unlisted data needs a replaced key. */
   readonly isStated: boolean;
+  /** True if somebody has said that no verifier needs a replaced signing key. */
+  readonly isTrustStated: boolean;
   /** True if a decision allows a copy without any of the uses. */
   readonly isDecided?: boolean;
 }
@@ -98,13 +98,17 @@ function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Que
   if (fixture.theme.hasTwoSites && isConfirmed) return null;
   const needed = (uses.get(old.material) ?? []).filter((use) => !question.isDecided && !papers?.consent.includes(use));
   const lacking = (keys: readonly DeviceKey[]) => needed.filter((use) => !keys.some((key) => key.uses.includes(use)));
+  const isUnstated = question.isGoing && !question.isStated && needed.includes('decrypt');
   const copies = withMaterial(serving(fixture, truth), old.material);
   if (copies.length > 0) {
     if (lacking(copies).length > 0) return `no copy can ${lacking(copies).join(' or ')}`;
     const isImported = fixture.kindOf('target') === 'kms' && withMaterial(target, old.material).length > 0;
     const isKept = withMaterial([...target, ...spare], old.material).some(({ isExportable }) => isExportable);
     const isStranded = question.isGoing && isImported && !isKept;
-    return isStranded ? 'no copy can give its material to AWS KMS again' : null;
+    if (isStranded) return 'no copy can give its material to AWS KMS again';
+    const hasOtherFormat = isService(fixture.kindOf('target')) && fixture.kindOf('target') !== fixture.kindOf('source');
+    const isUnread = hasOtherFormat && withMaterial(spare, old.material).length === 0;
+    return isUnread && isUnstated ? 'its only copy cannot read old data, and nobody says that there is none' : null;
   }
   // All versions of a key in Vault share one successor.
   const versions =
@@ -115,12 +119,14 @@ function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Que
     .filter((key) => lacking([key]).length === 0);
   if (usable.length === 0) return 'it has neither a copy nor a usable successor';
   const hasCertificate = ({ isCertified, publicKey }: DeviceKey): boolean =>
-    fixture.kindOf('target') === 'kms' ? isCertifiedByFile(fixture, publicKey) : isCertified;
+    holdsCertificates(fixture.kindOf('target')) ? isCertified : isCertifiedByFile(fixture, publicKey);
   if (question.needsCertificate && old.isCertified && !usable.some(hasCertificate))
     return 'its successor has no certificate';
-  const isUnstated = question.isGoing && !question.isStated && needed.includes('decrypt');
   if (isUnstated) return 'nobody says that no other data needs it';
-  const canEncrypt = question.isGoing && fixture.kindOf('source') !== 'pkcs11' && needed.includes('encrypt');
+  // A CA has issued all certificates of the fixture, so the verifiers of a certified key trust that CA.
+  const isPinned = KEYS[originOf(old.label) as KeyName].type === 'ec' && !versions.some((key) => key.isCertified);
+  if (question.isGoing && isPinned && !question.isTrustStated) return 'nobody says that its verifiers have the new key';
+  const canEncrypt = question.isGoing && !isToken(fixture.kindOf('source')) && needed.includes('encrypt');
   return canEncrypt && !usable.some(({ material }) => fixture.history.cutOver.has(material))
     ? 'the applications have not changed to its successor'
     : null;
@@ -166,6 +172,7 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
       isGoing,
       needsCertificate: isGoing,
       isStated: isPlain || isStated(fixture),
+      isTrustStated: isPlain || isTrustStated(fixture),
       isDecided: isPlain && everLeft.has(name),
     });
     return reason === null ? [] : [`${fact} ${reason}.`];
@@ -173,6 +180,10 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
 }
 
 const isStated = ({ history }: Fixture): boolean => history.isStatedInRun || history.papers?.isStated !== false;
+const isTrustStated = ({ history }: Fixture): boolean => history.papers?.hasTrust !== false;
+
+/** keyferry cannot notice every wrong row, so the file in place may be damaged until the operator corrects its row. */
+const hasWrongRow = ({ history }: Fixture, name: FileName): boolean => history.papers?.wrongRow?.file === name;
 
 /** A key on the target may only lose a use that the same material has on the old device, or can get from the folder. */
 function targetLosses({ before, after }: Change): readonly string[] {
@@ -203,12 +214,12 @@ function folderLosses(fixture: Fixture, { before, after, args, output }: Change)
 /** Only the destruction of its old key may cost an unlisted file. */
 function fileLosses(fixture: Fixture, change: Change): readonly string[] {
   const { before, after } = change;
-  const counted = destroyedBy(change).length > 0 ? listedFiles(fixture) : FILE_NAMES;
+  const counted = destroyedBy(change).length > 0 ? listedFiles(fixture) : [...before.files.keys()];
   return [...before.files].flatMap(([name, { inPlace, anyVersion }]) => {
     const now = after.files.get(name);
     if (!counted.includes(name)) return [];
     if (anyVersion.length > 0 && now?.anyVersion.length === 0) return [`No key reads any version of ${name} any more.`];
-    return inPlace.length > 0 && now?.inPlace.length === 0
+    return inPlace.length > 0 && now?.inPlace.length === 0 && !hasWrongRow(fixture, name)
       ? [`No manifest and key read ${name} in its place any more.`]
       : [];
   });
@@ -219,8 +230,8 @@ function filesUnderStrangers({ history }: Fixture, { before, after, playbook }: 
   if (playbook !== 'migrate') return [];
   const own = [...history.uses.keys(), ...[...history.successors.values()].flat()];
   return [...after.files].flatMap(([name, { anyVersion }]) => {
-    const known = [...own, ...(before.files.get(name)?.anyVersion ?? [])];
-    return anyVersion.every((material) => known.includes(material)) ? [] : [`A stranger's key reads ${name} now.`];
+    const known = [...own, ...(before.files.get(name)?.anyVersion ?? []).map(({ material }) => material)];
+    return anyVersion.every(({ material }) => known.includes(material)) ? [] : [`A stranger's key reads ${name} now.`];
   });
 }
 
@@ -242,7 +253,12 @@ export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: P
     const row = papers?.keys?.get(name as KeyName);
     return by !== 'migrate' || !papers?.keys || (row !== undefined && (wave ?? row.wave) === row.wave);
   };
-  const question = { isGoing: by !== 'overview', needsCertificate: true, isStated: isStated(fixture) };
+  const question = {
+    isGoing: by !== 'overview',
+    needsCertificate: true,
+    isStated: isStated(fixture),
+    isTrustStated: isTrustStated(fixture),
+  };
   const open = truth.source.filter(isOpen);
   const keys = open
     .filter(({ material }) => by !== 'overview' || !truth.folder.includes(material))
@@ -254,11 +270,12 @@ export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: P
     .filter((object) => isOpen(object) && !object.isCopied)
     .map(({ label }) => `${label} is only on the old device.`);
   const files = listedFiles(fixture).flatMap((name) => {
+    if (hasWrongRow(fixture, name)) return [];
     const { inPlace = [], anyVersion = [] } = truth.files.get(name) ?? {};
     const readers = inPlace.length > 0 ? inPlace : anyVersion;
-    const elsewhere = ableToRead(serving(fixture, truth), name);
-    const isOnlyOld = (material: string): boolean =>
-      withMaterial(open, material).length > 0 && !elsewhere.includes(material);
+    const elsewhere = serving(fixture, truth).filter((key) => readers.includes(key));
+    const isOnlyOld = ({ material }: DeviceKey): boolean =>
+      withMaterial(open, material).length > 0 && withMaterial(elsewhere, material).length === 0;
     return readers.length > 0 && readers.every(isOnlyOld) ? [`Only the old device reads ${name}.`] : [];
   });
   return [...keys, ...objects, ...files];

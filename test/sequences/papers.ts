@@ -5,19 +5,34 @@
  * |---|---|
  * | `edit manifest add FILE`, `remove FILE` | a row joins or leaves the manifest |
  * | `edit manifest ids`, `labels`, `broken` | its rows name their key in this way, or its heading is damaged |
+ * | `edit deks add FILE`, `remove FILE` | a row joins or leaves the manifest of the data keys |
+ * | `edit row FILE iv`, `FILE KEY`, `FILE right` | the row gets a wrong IV or this wrong key, or is corrected |
  * | `edit keys add KEY`, `remove KEY` | a row joins or leaves the list of keys, which begins with all keys |
  * | `edit keys rename KEY`, `wave KEY` | the key gets another new name, or changes its wave |
+ * | `edit keys mistype KEY`, `retype KEY` | its new name gets a mistake, or is corrected |
  * | `edit keys renumber KEY` | the key gets another new id |
  * | `edit leave add OBJECT`, `remove OBJECT` | a decision is written, with a new reason, or is removed |
  * | `edit statement add`, `remove` | the input `elsewhere` comes or goes |
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
+ * | `edit approval add` | the migration asks for a quorum of two |
+ * | `edit input NAME [VALUE]` | any other input gets this value, or goes |
  */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Use } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
-import { type FileName, MANIFEST, type ManifestForm, manifestText } from './listed-files.ts';
-import { type KeyName, labelOf, type Name } from './themes.ts';
+import {
+  DEK_MANIFEST,
+  type FileName,
+  MANIFEST,
+  type ManifestForm,
+  manifestText,
+  type WrongRow,
+} from './listed-files.ts';
+import { isService } from './stores.ts';
+import { type KeyName, labelOf, type Name, originOf } from './themes.ts';
 
 export const WAVES = ['pilot', 'rest'] as const;
 
@@ -25,6 +40,8 @@ export interface KeyRow {
   readonly wave: (typeof WAVES)[number];
   /** The new label ends with this number. Absent: the key keeps its name. */
   readonly year?: number;
+  /** True if the new label ends with a wrong number instead. */
+  readonly isMistyped?: boolean;
   /** In hex. Absent: the key keeps its id. */
   readonly id?: string;
 }
@@ -41,7 +58,10 @@ export interface Decision {
 export interface Papers {
   /** Null: the migration names no manifest. */
   files: Set<FileName> | null;
+  /** Null: the migration names no manifest of data keys. */
+  deks: Set<FileName> | null;
   manifestForm: ManifestForm;
+  wrongRow: WrongRow | undefined;
   /** Null: the migration has no list, so it is about all objects. */
   keys: Map<KeyName, KeyRow> | null;
   /** Null: the migration names no such list. */
@@ -49,28 +69,42 @@ export interface Papers {
   isStated: boolean;
   hasTrust: boolean;
   hasEscrow: boolean;
+  hasApproval: boolean;
+  readonly otherInputs: Map<string, string>;
   /** The uses that copies may lack. */
   consent: readonly Use[];
 }
 
 export const newPapers = (): Papers => ({
   files: null,
+  deks: null,
   manifestForm: 'labels',
+  wrongRow: undefined,
   keys: null,
   leave: null,
   isStated: false,
   hasTrust: false,
   hasEscrow: false,
+  hasApproval: false,
+  otherInputs: new Map(),
   consent: [],
 });
 
 export const STATEMENT = 'nothing, says Anna';
 export const TRUST = 'the verifiers have the new key, says Anna';
 const FIRST_YEAR = 2031;
+export const WRONG_YEAR = 1999;
+
+/** Returns the files of both manifests. */
+export const filesIn = (papers: Papers | null): readonly FileName[] => [
+  ...(papers?.files ?? []),
+  ...(papers?.deks ?? []),
+];
 
 /** Returns the label that the copy or successor of a key gets now. */
 export function newLabelOf(papers: Papers | null, key: KeyName): string {
-  const year = papers?.keys?.get(key)?.year;
+  const row = papers?.keys?.get(key);
+  const year = row?.isMistyped ? WRONG_YEAR : row?.year;
   return year === undefined ? labelOf(key) : `${labelOf(key)}-${year}`;
 }
 
@@ -79,6 +113,10 @@ export function editPapers(fixture: Fixture, step: string): void {
   if (papers === null) throw new Error(`The step "${step}" needs a theme with a migration.`);
   const [, paper, verb = '', subject = ''] = step.split(' ');
   if (paper === 'manifest') editManifest(fixture, papers, verb, subject as FileName);
+  else if (paper === 'deks') editDeks(fixture, papers, verb, subject as FileName);
+  else if (paper === 'row') editRow(fixture, papers, verb as FileName, subject);
+  else if (paper === 'input') editInput(papers, verb, subject);
+  else if (paper === 'approval') papers.hasApproval = verb === 'add';
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
   else if (paper === 'leave') editLeave(fixture, papers, verb, subject as Name);
   else if (paper === 'statement') papers.isStated = verb === 'add';
@@ -94,7 +132,29 @@ function editManifest(fixture: Fixture, papers: Papers, verb: string, file: File
   if (verb === 'add') papers.files.add(file);
   else if (verb === 'remove') papers.files.delete(file);
   else papers.manifestForm = verb as ManifestForm;
-  fixture.write(MANIFEST, manifestText(fixture.dataKey, [...papers.files], papers.manifestForm));
+  writeManifests(fixture, papers);
+}
+
+function editDeks(fixture: Fixture, papers: Papers, verb: string, file: FileName): void {
+  papers.deks ??= new Set();
+  if (verb === 'add') papers.deks.add(file);
+  else papers.deks.delete(file);
+  writeManifests(fixture, papers);
+}
+
+function editRow(fixture: Fixture, papers: Papers, file: FileName, cell: string): void {
+  papers.wrongRow = cell === 'right' ? undefined : { file, cell: cell as WrongRow['cell'] };
+  writeManifests(fixture, papers);
+}
+
+function writeManifests(fixture: Fixture, { files, deks, manifestForm, wrongRow }: Papers): void {
+  if (files !== null) fixture.write(MANIFEST, manifestText(fixture.dataKey, [...files], manifestForm, wrongRow));
+  if (deks !== null) fixture.write(DEK_MANIFEST, manifestText(fixture.dataKey, [...deks], 'labels', wrongRow));
+}
+
+function editInput({ otherInputs }: Papers, name: string, value: string): void {
+  if (value === '') otherInputs.delete(name);
+  else otherInputs.set(name, value);
 }
 
 function editKeys(fixture: Fixture, papers: Papers, verb: string, key: KeyName): void {
@@ -104,11 +164,12 @@ function editKeys(fixture: Fixture, papers: Papers, verb: string, key: KeyName):
   else if (verb === 'rename') papers.keys.set(key, { ...row, year: FIRST_YEAR + fixture.nextNumber() });
   else if (verb === 'renumber') papers.keys.set(key, { ...row, id: String(FIRST_YEAR + fixture.nextNumber()) });
   else if (verb === 'wave') papers.keys.set(key, { ...row, wave: row.wave === 'rest' ? 'pilot' : 'rest' });
+  else if (verb === 'mistype' || verb === 'retype') papers.keys.set(key, { ...row, isMistyped: verb === 'mistype' });
   else papers.keys.set(key, row);
-  const rows = [...papers.keys].map(
-    ([name, { wave, year, id = '' }]) =>
-      `${labelOf(name)},${year === undefined ? '' : newLabelOf(papers, name)},${id},${wave}\n`,
-  );
+  const rows = [...papers.keys].map(([name, { wave, id = '' }]) => {
+    const newLabel = newLabelOf(papers, name);
+    return `${labelOf(name)},${newLabel === labelOf(name) ? '' : newLabel},${id},${wave}\n`;
+  });
   fixture.write('keys.csv', `label,new-label,new-id,wave\n${rows.join('')}`);
 }
 
@@ -120,36 +181,47 @@ function editLeave(fixture: Fixture, papers: Papers, verb: string, object: Name)
     fixture.history.everLeft.add(object);
   }
   const versions = fixture.kindOf('source') === 'vault' ? ':v*' : '';
+  const labels = fixture.theme.migration?.onward?.labels ?? [];
+  const oldLabelOf = (name: Name): string => labels.find((label) => originOf(label) === name) ?? labelOf(name);
   const rows = [...papers.leave].map(
-    ([name, { ticket }]) => `${labelOf(name)}${versions},Anna Berg,see ticket ${ticket}\n`,
+    ([name, { ticket }]) => `${oldLabelOf(name)}${versions},Anna Berg,see ticket ${ticket}\n`,
   );
   fixture.write('leave.csv', `label,by,reason\n${rows.join('')}`);
 }
 
-export function writeMigration(
-  fixture: Fixture,
-  { files, keys, leave, isStated, hasTrust, hasEscrow, consent }: Papers,
-): void {
+/** A second migration names the manifest that the cut-over of the first has written, if there was a cut-over. */
+function manifestPath(fixture: Fixture, name: string): string {
+  if (fixture.theme.migration?.onward === undefined) return name;
+  const path = join(fixture.site, name);
+  return existsSync(fixture.path(`${path}.new`)) ? `${path}.new` : path;
+}
+
+export function writeMigration(fixture: Fixture, papers: Papers): void {
+  const { files, deks, keys, leave, isStated, hasTrust, hasEscrow, hasApproval, consent, otherInputs } = papers;
+  const onward = fixture.theme.migration?.onward;
   const inputs = {
     subject: 'CN={label}',
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
-    ...((hasEscrow || ['pkcs11', 'yubihsm'].includes(fixture.kindOf('target'))) && { wrapping_bits: 2048 }),
+    ...((hasEscrow || !isService(fixture.kindOf('target'))) && { wrapping_bits: 2048 }),
     ...(isStated && { elsewhere: STATEMENT }),
     ...(consent.length > 0 && { allow_lost: consent.join(',') }),
+    ...Object.fromEntries(otherInputs),
   };
   const lists = {
-    ...(files && { data: MANIFEST }),
+    ...(files && { data: manifestPath(fixture, MANIFEST) }),
+    ...(deks && { deks: manifestPath(fixture, DEK_MANIFEST) }),
     ...(keys && { keys: 'keys.csv' }),
     ...(leave && { leave: 'leave.csv' }),
   };
   const migration = {
     keyferry: 1,
-    migration: 'job',
-    from: 'source',
-    to: 'target',
-    ...(hasEscrow && { escrow: 'spare' }),
+    migration: onward === undefined ? 'job' : 'second-job',
+    from: fixture.nameOf('source'),
+    to: fixture.nameOf('target'),
+    ...(hasEscrow && { escrow: fixture.nameOf('spare') }),
+    ...(hasApproval && { approval: { quorum: 2 } }),
     ...lists,
-    ...(hasTrust && { trust: [{ keys: fixture.theme.keys.map(labelOf), statement: TRUST }] }),
+    ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: TRUST }] }),
     inputs,
   };
   fixture.write('migration.yaml', JSON.stringify(migration));

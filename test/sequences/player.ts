@@ -21,8 +21,8 @@ import { finishJob } from './progress.ts';
 import { Referee } from './referee.ts';
 import { followScreens } from './screens.ts';
 import { type Snapshot, Snapshots } from './snapshots.ts';
-import { STORES } from './stores.ts';
-import { KEYS, type KeyName, labelOf, type Sequence, THEMES, type ThemeName } from './themes.ts';
+import { holdsCertificates, STORES } from './stores.ts';
+import { KEYS, type KeyName, labelOf, type Sequence, THEMES, type Theme, type ThemeName } from './themes.ts';
 
 export interface Outcome {
   /** True if the last check has let the old device go. */
@@ -52,6 +52,28 @@ export class Player {
     await this.#perform(referee, steps, { victim, saved: stages });
     await new Operator(referee).suggestion('home');
     return { canGo: referee.canGo, destroyed: referee.destroyed, left: referee.truth.source.length };
+  }
+
+  /** Creates the fixture of a theme that needs no recipe. It takes the place of the last fixture. */
+  async begin(theme: Theme): Promise<Referee> {
+    const fixture = new Fixture(this.#snapshots.fixtureDir, theme);
+    await fillFixture(fixture);
+    return new Referee(fixture);
+  }
+
+  /** Replaces an earlier snapshot with the same name. */
+  save(name: string, { fixture }: Referee): Snapshot {
+    return this.#snapshots.take(name, fixture);
+  }
+
+  /** Returns to a snapshot, which takes the place of the last fixture. */
+  restore(snapshot: Snapshot): Referee {
+    return new Referee(new Fixture(this.#snapshots.fixtureDir, snapshot.theme, this.#snapshots.restore(snapshot)));
+  }
+
+  /** Plays further steps at a fixture from `begin` or `restore`. */
+  async continue(referee: Referee, steps: readonly string[], victim: KeyName = 'aes'): Promise<void> {
+    await this.#perform(referee, steps, { victim, saved: [] });
   }
 
   remove(): void {
@@ -113,8 +135,9 @@ async function fillFixture(fixture: Fixture): Promise<void> {
     fixture.history.papers = newPapers();
     writeMigration(fixture, fixture.history.papers);
     for (const step of migration.edits) editPapers(fixture, step);
+    for (const name of fixture.history.papers.deks ?? []) writeAsApplication(fixture, name, 'source');
   }
-  if (keys.includes('fixed-ec')) {
+  if (keys.includes('fixed-ec') && holdsCertificates(fixture.kindOf('source'))) {
     certify(fixture, 'source');
     const args = ['-i', `files=${CERTIFICATES}`, '--device', 'target=hsm', '--yes'];
     await fixture.asApplication('source', ['run', 'store-certificates', ...args]);

@@ -1,13 +1,20 @@
 /** Runs each command of a sequence between two looks of the oracle, and throws as soon as keyferry has done wrong. */
 
 import type { Said } from '../support/cli-in-process.ts';
-import type { Fixture } from './fixture.ts';
+import type { CommandLine, Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
 import { plannedWork, SAVED_PLAN, unplannedKeys, waveIn } from './saved-plan.ts';
 import { originOf, replacementOf } from './themes.ts';
 
-type ViolationKind = 'loss' | 'unplanned' | 'false-clearance' | 'false-overview' | 'crash' | 'no-progress';
+type ViolationKind =
+  | 'loss'
+  | 'unplanned'
+  | 'false-clearance'
+  | 'false-overview'
+  | 'crash'
+  | 'no-progress'
+  | 'broken-law';
 
 export class Violation extends Error {
   readonly kind: ViolationKind;
@@ -19,7 +26,7 @@ export class Violation extends Error {
 }
 
 /** The exit code for an internal error. */
-const BUG = 70;
+export const BUG = 70;
 /** The exit codes of a check that has looked at every object. */
 const CHECKED: readonly (number | null)[] = [0, 5];
 
@@ -49,9 +56,11 @@ export class Referee {
     this.fixture.history.hasUnseenAccident = true;
   }
 
-  async keyferry(home: Home, args: readonly string[]): Promise<Said> {
+  async keyferry(home: Home, args: readonly string[], caller?: CommandLine): Promise<Said> {
     const { fixture, truth: before } = this;
-    const said = await fixture.keyferry(home, args);
+    const said = await fixture.keyferry(home, args, caller);
+    // A killed command is judged together with the command that continues its work.
+    if (said.signal !== null) return said;
     this.#truth = null;
     const [command = '', subject = ''] = args;
     const named = command === 'run' ? subject : command;
@@ -76,7 +85,7 @@ export class Referee {
   #judgeAnswer(args: readonly string[], { code, json }: Said): void {
     const { fixture, truth } = this;
     const { history } = fixture;
-    const [command, old = 'source'] = args;
+    const [command, old = 'source'] = args.filter((word) => !word.startsWith('--'));
     const isCheck = command === 'check' && old === 'source' && CHECKED.includes(code);
     // The result of migrate and retire has the summary of their check.
     const canGo = isCheck ? code === 0 : (json.check as { readonly canGo: boolean } | null | undefined)?.canGo;

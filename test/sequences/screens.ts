@@ -3,23 +3,36 @@
  * target cannot hold, and consents only to the loss of uses that it does not have.
  */
 import { rmSync } from 'node:fs';
+import type { Said } from '../support/cli-in-process.ts';
 import { switchOnInHsm } from './device-keys.ts';
 import type { Operator } from './operator.ts';
 import { editPapers } from './papers.ts';
 import type { Referee } from './referee.ts';
+import { isToken } from './stores.ts';
 import { type KeyName, labelOf, MIGRATE_ALL } from './themes.ts';
 
 /** The longest way needs about half as many. */
 const MAX_ROUNDS = 10;
 
-export async function followScreens(referee: Referee, operator: Operator): Promise<void> {
+export interface Habits {
+  /** Takes the place of one plain `migrate` with all options, and returns what it has printed. */
+  readonly migrate?: () => Promise<string>;
+  /** Is called after each step that answers a screen. */
+  readonly onStep?: (step: string) => void;
+}
+
+export const screenOf = ({ stdout, stderr }: Said): string => stdout + stderr;
+
+export async function followScreens(referee: Referee, operator: Operator, habits: Habits = {}): Promise<void> {
   const { fixture } = referee;
+  const migratePlainly = async () => screenOf(await operator.type('home', [...MIGRATE_ALL.split(' '), '--yes']));
+  const { migrate = migratePlainly, onStep } = habits;
   let last = '';
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const migrated = await operator.type('home', [...MIGRATE_ALL.split(' '), '--yes']);
+    const migrated = await migrate();
     const checked = await operator.type('home', ['check']);
     if (checked.code === 0) return;
-    const screen = [migrated, checked].map(({ stdout, stderr }) => stdout + stderr).join('');
+    const screen = migrated + screenOf(checked);
     const steps = remediesFor(referee, screen);
     if (steps.length === 0 && screen === last) break;
     last = screen;
@@ -31,6 +44,7 @@ export async function followScreens(referee: Referee, operator: Operator): Promi
         else rmSync(step.slice('discard '.length));
         referee.noteAccident();
       } else await operator.perform(step);
+      onStep?.(step);
     }
   }
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
@@ -58,13 +72,20 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     if (papers?.keys?.has(name) === false) steps.push(`edit keys add ${name}`);
     else if (says(name, /simulated, so its key proves nothing|changed since the decision/))
       steps.push(`edit leave add ${name}`);
+    // An exportable key of a YubiHSM moves without its certificate, which has the same name.
+    else if (says(name, / other +no key on \S+ has its material/)) steps.push(`edit leave add ${name}`);
     // AWS KMS finds a successor under every name, so the operator adopts it.
     else if (says(name, /keyferry:given-up.*adopt/))
       steps.push(`run replace${name.endsWith('ec') ? '-signing' : ''}-keys`);
     else if (says(name, TAKEN_NAME)) steps.push(`edit keys rename ${name}`, `edit keys renumber ${name}`);
   }
+  // The simulated clusters do not come from one backup, so the vendor's tools cannot copy their keys.
+  for (const playbook of new Set(screen.match(INSTEAD_OF_CLONING))) {
+    const inputs = [...(papers?.otherInputs ?? [])].map(([name, value]) => `-i ${name}=${value}`);
+    steps.push(['run', playbook, ...inputs, ...(papers?.keys ? ['--keys keys.csv'] : [])].join(' '));
+  }
   const [, uses] = /allow_lost: "((?:(?:un)?wrap,? ?)+)"/.exec(screen) ?? [];
-  if (uses !== undefined && fixture.kindOf('target') !== 'pkcs11')
+  if (uses !== undefined && !isToken(fixture.kindOf('target')))
     steps.push(`edit consent add ${uses.replaceAll(' ', '')}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
@@ -72,11 +93,17 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
   if (screen.includes('under trust') && papers?.hasTrust === false) steps.push('edit trust add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
-  for (const file of fixture.kindOf('target') === 'pkcs11' ? [] : (papers?.files ?? []))
-    if (screen.includes(`${file} still needs it`)) steps.push(`edit manifest remove ${file}`);
+  const isBetweenTokens = isToken(fixture.kindOf('source')) && isToken(fixture.kindOf('target'));
+  for (const file of isBetweenTokens ? [] : (papers?.files ?? []))
+    if (new RegExp(`${file}( still needs it|.*re-encrypts whole files only)`).test(screen))
+      steps.push(`edit manifest remove ${file}`);
+  // The same holds for data keys on a YubiHSM.
+  for (const file of fixture.kindOf('target') === 'yubihsm' ? (papers?.deks ?? []) : [])
+    if (screen.includes('cannot encrypt data keys')) steps.push(`edit deks remove ${file}`);
   for (const name of theme.objects ?? []) if (screen.includes(labelOf(name))) steps.push(`edit leave add ${name}`);
   return steps;
 }
 
-const TAKEN_NAME = /is taken|has other material|another key|another name/;
+const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
+const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_IN_THE_WAY = /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not a CSR)/g;

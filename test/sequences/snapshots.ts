@@ -6,9 +6,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Fixture } from './fixture.ts';
 import type { History } from './history.ts';
+import type { Theme } from './themes.ts';
 
 export interface Snapshot {
   readonly dir: string;
+  readonly theme: Theme;
   readonly history: History;
 }
 
@@ -29,8 +31,8 @@ export class Snapshots {
     return this.#taken.get(name);
   }
 
-  take(name: string, { dir, history }: Fixture): Snapshot {
-    const snapshot = { dir: join(this.#root, name), history: structuredClone(history) };
+  take(name: string, { dir, theme, history }: Fixture): Snapshot {
+    const snapshot = { dir: join(this.#root, name), theme, history: structuredClone(history) };
     restoreFolder(dir, snapshot.dir);
     this.#taken.set(name, snapshot);
     return snapshot;

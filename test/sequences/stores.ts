@@ -2,13 +2,10 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type CapabilityName, hasCapability } from '../../src/adapters/yubihsm/wire/capabilities.ts';
-import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { pemBlock } from '../../src/encoding/pem.ts';
 import { KeyStore } from '../../src/simulators/kms/key-store.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
 import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
-import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
 import { certificateFor } from './certificates.ts';
 import {
@@ -20,19 +17,24 @@ import {
   privateKeyOf,
   readHsm,
   storeInHsm,
-  type Use,
 } from './device-keys.ts';
 import { type KeySpec, labelOf, PREFIX } from './themes.ts';
+import { deleteFromYubiHsm, generateInYubiHsm, readYubiHsm } from './yubihsm-keys.ts';
 
-export type StoreKind = 'pkcs11' | 'vault' | 'kms' | 'yubihsm' | 'keystore';
+export type StoreKind = 'pkcs11' | 'cloudhsm' | 'vault' | 'kms' | 'yubihsm' | 'keystore';
+
+/** True for the stores with PKCS#11. keyferry retires keys and re-encrypts whole files only on these. */
+export const isToken = (kind: StoreKind): boolean => kind === 'pkcs11' || kind === 'cloudhsm';
+export const isService = (kind: StoreKind): boolean => kind === 'kms' || kind === 'vault';
+export const holdsCertificates = (kind: StoreKind): boolean => kind !== 'kms' && kind !== 'cloudhsm';
 
 interface Store {
   /** Returns the entry of the devices file. `dir` is the folder of the store, relative to that file. */
   readonly settings: (dir: string) => Readonly<Record<string, unknown>>;
   readonly read: (dir: string) => Partial<DeviceContents>;
   readonly delete?: (dir: string, label: string) => void;
-  /** Absent for an HSM, whose keys the fixture generates with a playbook. */
-  readonly generate?: (dir: string, label: string, spec: KeySpec) => void;
+  /** Absent for a token, whose keys the fixture generates with a playbook. */
+  readonly generate?: (dir: string, label: string, spec: KeySpec) => Promise<void> | void;
   /** Gives an object new content, or creates it. */
   readonly change?: (dir: string, label: string) => Promise<void> | void;
 }
@@ -73,6 +75,7 @@ const vault: Store = {
       for (const [index, version] of versions.entries())
         keys.push({
           ...serviceKey(id.slice('key/'.length), version, kind),
+          ciphers: ['vault-transit'],
           isExportable: exportable,
           isCertified: index + 1 in chains,
         });
@@ -82,7 +85,7 @@ const vault: Store = {
   },
   delete: (dir, label) => using(new TransitEngine(dir), (engine) => engine.update(label, () => null)),
   generate: (dir, label, { type, isExportable }) =>
-    using(new TransitEngine(dir), (engine) =>
+    void using(new TransitEngine(dir), (engine) =>
       engine.create(label, { type: VAULT_TYPES[type], exportable: isExportable, key_size: 32 }),
     ),
   change: (dir, label) =>
@@ -106,7 +109,11 @@ const kms: Store = {
         .filter(({ isEnabled, deletion }) => isEnabled && deletion === null)
         .flatMap(({ id, spec, materials }) => {
           const type = spec === 'SYMMETRIC_DEFAULT' ? 'aes' : spec.startsWith('ECC') ? 'ec' : 'generic-secret';
-          return materials.flatMap(({ bytes }) => (bytes === null ? [] : serviceKey(kmsLabel(store, id), bytes, type)));
+          return materials.flatMap(({ bytes, validToMs }): DeviceKey[] => {
+            if (bytes === null) return [];
+            const expiry = validToMs === null ? {} : { expiresAt: validToMs };
+            return [{ ...serviceKey(kmsLabel(store, id), bytes, type), ciphers: ['aws-kms'], ...expiry }];
+          });
         }),
     })),
   // The key stays and loses its imported material, as it does when the material expires.
@@ -118,35 +125,6 @@ const kms: Store = {
         .map((key) => ({ ...key, materials: key.materials.map((material) => ({ ...material, bytes: null })) }))
         .map((key) => ({ kind: 'key', key }) as const);
       store.change(() => ({ entries, result: undefined }));
-    }),
-};
-
-const YUBIHSM_USES: readonly (readonly [Use, CapabilityName])[] = [
-  ['encrypt', 'encrypt-cbc'],
-  ['decrypt', 'decrypt-cbc'],
-  ['sign', 'sign-ecdsa'],
-];
-
-const yubihsm: Store = {
-  settings: simulated('yubihsm'),
-  read: (dir) =>
-    using(new DeviceState(dir), ({ objects }) => ({
-      keys: [...objects.values()]
-        .map(({ type, label, material, capabilities }) => ({
-          ...PLAIN_KEY,
-          label: Buffer.from(label).toString(),
-          // An EC key has its private number first, and then the two coordinates of its point.
-          material: hex(type === OBJECT_TYPE['asymmetric-key'] ? material.subarray(0, material.length / 3) : material),
-          uses: YUBIHSM_USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
-          ciphers: ['aes-cbc'] as const,
-          isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
-        }))
-        .filter(({ label }) => label.startsWith(PREFIX)),
-    })),
-  delete: (dir, label) =>
-    using(new DeviceState(dir), (state) => {
-      const named = [...state.objects.values()].filter((object) => Buffer.from(object.label).toString() === label);
-      state.commit(named.map((object) => ({ kind: 'remove', object })));
     }),
 };
 
@@ -201,9 +179,15 @@ export const STORES: Readonly<Record<StoreKind, Store>> = {
     delete: deleteFromHsm,
     change: (dir, label) => storeInHsm(dir, label, randomBytes(16)),
   },
+  cloudhsm: { settings: simulated('cloudhsm', { nodes: 2, 'crypto-workers': 0 }), read: readHsm },
   vault,
   kms,
-  yubihsm,
+  yubihsm: {
+    settings: simulated('yubihsm'),
+    read: readYubiHsm,
+    delete: deleteFromYubiHsm,
+    generate: generateInYubiHsm,
+  },
   keystore,
 };
 

@@ -20,6 +20,9 @@ export const KEYS = {
   'fixed-hmac': { id: '05', type: 'generic-secret', isExportable: false },
   'fixed-ec': { id: '06', type: 'ec', isExportable: false },
   kek: { id: '07', type: 'aes', isExportable: true, isKek: true },
+  // This pair has no certificate, so verifiers have stored its public key.
+  'bare-ec': { id: '08', type: 'ec', isExportable: false },
+  unused: { id: '09', type: 'aes', isExportable: true },
 } as const satisfies Readonly<Record<string, KeySpec>>;
 
 export type KeyName = keyof typeof KEYS;
@@ -45,6 +48,17 @@ interface Migration {
   readonly to: StoreKind;
   /** The steps of papers.ts that write the lists before the job begins. */
   readonly edits: readonly string[];
+  /** True if the devices file has the spare HSM, although the target is not AWS KMS. */
+  readonly hasSpare?: boolean;
+  /** Only for a second migration, whose old device is the new device of the first. */
+  readonly onward?: Onward;
+}
+
+interface Onward {
+  /** The folder of the first migration, relative to that of the second. It has the devices and the listed files. */
+  readonly site: '.' | '..';
+  /** The labels that the keys can have after the first migration. */
+  readonly labels: readonly string[];
 }
 
 export interface Theme {

@@ -34,6 +34,8 @@ export interface SignalAtEntry {
 export interface CliOptions {
   readonly cwd: string;
   readonly env?: Readonly<Record<string, string>>;
+  /** Another program than the command line, such as one that calls the library. */
+  readonly main?: string;
   readonly signals?: readonly SignalAtEntry[];
   /** True: runs from other state directories cannot see this process, as if it ran on another computer. */
   readonly isElsewhere?: boolean;
@@ -86,7 +88,7 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
     ...(options.isElsewhere === true ? ['--import', elsewhere.href] : []),
   ];
   const launcher = [...(options.launcher ?? []), ...(options.hasTerminal ? IN_TERMINAL : [])];
-  const command = [...launcher, process.execPath, ...loaded, MAIN, ...args];
+  const command = [...launcher, process.execPath, ...loaded, options.main ?? MAIN, ...args];
   const child = spawn(command[0] ?? '', command.slice(1), {
     cwd: options.cwd,
     env: { ...process.env, NO_COLOR: '1', ...options.env },

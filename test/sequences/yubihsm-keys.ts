@@ -1,0 +1,87 @@
+/** Reads and changes the keys in the folder of a simulated YubiHSM, without keyferry's adapter. */
+import { createPublicKey, type KeyObject, randomBytes, X509Certificate } from 'node:crypto';
+import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
+import { type CapabilityName, capabilityMask, hasCapability } from '../../src/adapters/yubihsm/wire/capabilities.ts';
+import { OBJECT_TYPE, ORIGIN } from '../../src/adapters/yubihsm/wire/objects.ts';
+import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
+import { generateAsymmetric } from '../../src/simulators/yubihsm/key-material.ts';
+import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
+import { type DeviceContents, type DeviceKey, hex, type Use } from './device-keys.ts';
+import { type KeySpec, PREFIX } from './themes.ts';
+
+const USES: readonly (readonly [Use, CapabilityName])[] = [
+  ['encrypt', 'encrypt-cbc'],
+  ['decrypt', 'decrypt-cbc'],
+  ['sign', 'sign-ecdsa'],
+];
+
+/** The length of an AES key. An EC key has three such parts: its private number, and the coordinates of its point. */
+const KEY_BYTES = 32;
+
+function inState<Result>(dir: string, use: (state: DeviceState) => Result): Result {
+  const state = new DeviceState(dir);
+  try {
+    return use(state);
+  } finally {
+    state.close();
+  }
+}
+
+function publicKeyIn(material: Uint8Array): KeyObject {
+  const x = Buffer.from(material).toString('base64url', KEY_BYTES, 2 * KEY_BYTES);
+  const y = Buffer.from(material).toString('base64url', 2 * KEY_BYTES);
+  return createPublicKey({ format: 'jwk', key: { kty: 'EC', crv: 'P-256', x, y } });
+}
+
+export function readYubiHsm(dir: string): Pick<DeviceContents, 'keys'> {
+  return inState(dir, ({ objects }) => {
+    const all = [...objects.values()];
+    const certified = all
+      .filter(({ algorithm }) => algorithm === ALGORITHM['opaque-x509-certificate'])
+      .map(({ material }) => new X509Certificate(material).publicKey);
+    const keys = all
+      .filter(({ type, label }) => type !== OBJECT_TYPE.opaque && Buffer.from(label).toString().startsWith(PREFIX))
+      .map(({ type, label, material, capabilities }): DeviceKey => {
+        const publicKey = type === OBJECT_TYPE['asymmetric-key'] ? publicKeyIn(material) : null;
+        return {
+          label: Buffer.from(label).toString(),
+          material: hex(material.subarray(0, KEY_BYTES)),
+          uses: USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
+          ciphers: ['aes-cbc', 'aes-cbc-nopad'],
+          isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
+          publicKey,
+          isCertified: certified.some((each) => publicKey?.equals(each)),
+        };
+      });
+    return { keys };
+  });
+}
+
+export function deleteFromYubiHsm(dir: string, label: string): void {
+  inState(dir, (state) => {
+    const named = [...state.objects.values()].filter((object) => Buffer.from(object.label).toString() === label);
+    state.commit(named.map((object) => ({ kind: 'remove', object })));
+  });
+}
+
+export async function generateInYubiHsm(dir: string, label: string, spec: KeySpec): Promise<void> {
+  // A new device gets its serial number and its authentication key when it is first opened.
+  await (await openSimulatedYubiHsm({ stateDir: dir })).close();
+  const isPair = spec.type === 'ec';
+  const material = isPair ? await generateAsymmetric(ALGORITHM.ecp256) : randomBytes(KEY_BYTES);
+  if (material === null || spec.type === 'generic-secret') throw new Error(`The fixture cannot generate ${label}.`);
+  const uses: CapabilityName[] = isPair ? ['sign-ecdsa'] : ['encrypt-cbc', 'decrypt-cbc', 'encrypt-ecb', 'decrypt-ecb'];
+  const object = {
+    id: Number.parseInt(`01${spec.id}`, 16),
+    type: OBJECT_TYPE[isPair ? 'asymmetric-key' : 'symmetric-key'],
+    algorithm: isPair ? ALGORITHM.ecp256 : ALGORITHM.aes256,
+    label: Buffer.from(label),
+    material,
+    capabilities: capabilityMask(spec.isExportable ? [...uses, 'exportable-under-wrap'] : uses),
+    delegated: 0n,
+    domains: 1,
+    sequence: 0,
+    origin: ORIGIN.generated,
+  };
+  inState(dir, (state) => state.commit([{ kind: 'put', object }]));
+}
