@@ -21,6 +21,7 @@ import {
   isRewritten,
   originalPath,
   playbookFor,
+  recordPath,
   resultPath,
   rowDigestOf,
   stateOf,
@@ -34,6 +35,15 @@ export interface Row {
   readonly oldKey?: Locator | undefined;
 }
 
+/** Only the record says with which row a result was made. Returns null if nothing shows that the file had a result. */
+async function whyRecordIsMissed(path: string): Promise<string | null> {
+  const missing = `its record ${recordPath(path)} is missing or unreadable, so nothing shows that its result is right; restore the record, or`;
+  if ((await statIfThere(originalPath(path))) !== null)
+    return `${missing} test the file with its application and then move ${originalPath(path)} away`;
+  if ((await statIfThere(resultPath(path))) !== null) return `${missing} move ${resultPath(path)} away`;
+  return null;
+}
+
 /** Compares a result with its rows in today's manifest. Returns null, or the objection with the way on. */
 export async function whyListedOtherwise(
   path: string,
@@ -41,7 +51,8 @@ export async function whyListedOtherwise(
 ): Promise<string | null> {
   const current = await stateOf(path);
   const { state, record } = current;
-  if (record === null || manifest === null) return null;
+  if (manifest === null) return null;
+  if (record === null) return await whyRecordIsMissed(path);
   // An earlier release could migrate a file again only without its record, so this one may be of another migration.
   if (key !== undefined && record.rowDigest === undefined && key.serial !== record.original.key.serial) return null;
   for (const { values: cells, problem } of rowsOf(path, manifest)) {
