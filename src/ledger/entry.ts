@@ -37,6 +37,13 @@ export interface Witness {
   readonly isWeak: boolean;
   /** True for the stage `escrow` of a migration. No application uses its copies. */
   readonly isEscrow?: boolean;
+  /** The inputs of a run that decide whether its new keys are exportable, and when they expire. */
+  readonly lastingInputs?: Readonly<Record<string, string>>;
+  /**
+   * Only for a run of a migration: the new labels of its copies in AWS KMS, by the `locatorName` of their sources. Such
+   * a label becomes an alias, so the locator of the copy does not have it.
+   */
+  readonly aliasLabels?: Map<string, string> | undefined;
 }
 
 export interface Dated {

@@ -9,7 +9,7 @@ import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../j
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import { isKeyRef, isObjectClass, type KeyRecord, type Locator, renamed } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type Locator, locatorName, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -58,6 +58,11 @@ export async function addFolders(ledger: Ledger, record: RecordedRun): Promise<v
     for await (const stored of record.items(['migrated'])) facts.addItem(stored);
 }
 
+function lastingInputsOf({ inputs }: PlanHead): Witness['lastingInputs'] {
+  const names = ['extractable', 'exportable', 'expires'].filter((name) => inputs[name] !== undefined);
+  return Object.fromEntries(names.map((name) => [name, String(inputs[name])]));
+}
+
 export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   run,
   salt: plan.salt,
@@ -66,6 +71,8 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   differs: namedDifferences(plan),
   isWeak: (pinnedDocument(plan) as { readonly verify?: unknown } | null)?.verify === 'weak',
   isEscrow: isEscrow(plan),
+  lastingInputs: lastingInputsOf(plan),
+  aliasLabels: plan.migration === undefined ? undefined : new Map(),
 });
 
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
@@ -436,6 +443,9 @@ class RunFacts {
     }
     const { fingerprint } = entry.mark?.by === this.#by ? entry.mark : { fingerprint: null };
     const { result, strength } = stored.verification ?? {};
+    const { source } = stored.item;
+    if (isService && source.kind === 'key' && source.newName?.label !== undefined)
+      fact.by.aliasLabels?.set(locatorName(record.locator), source.newName.label);
     entry.arrive({
       by: fact.by,
       at: fact.at,

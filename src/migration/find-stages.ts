@@ -19,8 +19,10 @@ import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/read-ledger.ts';
 import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
 import { surveyDevice } from '../survey/survey-device.ts';
+import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
+import { lateCorrections } from './late-corrections.ts';
 import { listedIn } from './listed-objects.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { type Explained, givenInputs, planStage, playbookOf, type Stage } from './stage.ts';
@@ -39,6 +41,8 @@ export interface FoundStages {
   readonly isNeeded: (object: Locator) => boolean;
   /** The manifests of the migration, by the name of the stage that converts their files. */
   readonly manifests: ReadonlyMap<StageName, ListedManifest>;
+  /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
+  readonly notes: readonly string[];
 }
 
 interface ListedManifest {
@@ -102,6 +106,10 @@ export async function findKeyStages(
     versions: new SeenVersions(records, isChosen, witness?.appeared),
     isNeeded,
     manifests,
+    notes: [
+      ...cloningNotes(migration, chosen),
+      ...lateCorrections(work, chosen, { ledger, serial: survey.targets[0]?.description.serial, listed }),
+    ],
   };
 }
 

@@ -98,7 +98,7 @@ async function migrateInPool(
   const draft = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, saved ?? draft);
-  const { unplanned, listed, versions, manifests } = found;
+  const { unplanned, listed, versions, manifests, notes } = found;
   const stages = (await saved?.stages(work)) ?? [
     ...found.stages,
     ...(await otherStages(work, found)),
@@ -199,6 +199,7 @@ async function migrateInPool(
     if (ended !== null) return ended;
     ({ check, objects } = await checkOpenObjects(work));
   }
+  if (check !== null) check = { ...check, notes: [...check.notes, ...notes] };
   // The ledger only explains why objects still need the old device, and reading it takes long.
   const ledger = objects.length === 0 ? new Ledger() : await ledgerIn(options.home, work.options);
   const situation = { objects, listed, versions, stages: shown(), ledger, lostUses: check?.lostUses };

@@ -1,0 +1,35 @@
+/** A list or an input is corrected after its keys have arrived, or the record of a converted file is lost. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { encryptFile, HEADING, LISTED, MANIFEST, screenOf } from '../support/listed-data.ts';
+import { MigrationFixture } from '../support/migration-fixture.ts';
+
+test('migrate names the keys for which a corrected label or input comes too late', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('moved-', 1);
+  await fixture.fill('fixed-', 1, { isExportable: false });
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,odrers\nfixed-0001,archive\n');
+  fixture.describe('keys: keys.csv\ninputs: { extractable: true }');
+  await fixture.migrate(4);
+  expect(await screenOf(fixture, 'migrate', '--yes')).not.toContain('arrived on');
+
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,orders\nfixed-0001,archive\n');
+  fixture.describe('keys: keys.csv\ninputs: { extractable: false }');
+  const screen = await screenOf(fixture, 'migrate', '--yes');
+  expect(screen).toContain('1 key (odrers) arrived on target with another label than the list has now.');
+  expect(screen).toMatch(/2 keys \([^)]*\) arrived on target with extractable: true, but that input is false now\./);
+});
+
+test('a moved key stays needed while a converted file has its original, but no record', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 1);
+  fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
+  await fixture.migrate(0);
+  fixture.describe(LISTED);
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  rmSync(join(fixture.dir, 'data/a.bin.reencrypted.json'));
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*a\.bin\.reencrypted\.json is missing or unreadable/);
+  rmSync(join(fixture.dir, 'data/a.bin.original'));
+  await fixture.json(0, 'check');
+});
