@@ -51,12 +51,13 @@ interface Matching {
 /** `keys` are all objects of the device. */
 export function listedKeys(
   list: KeyList,
-  keys: readonly Pick<KeyRecord, 'locator' | 'versionOf' | 'versions'>[],
+  keys: readonly Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'>[],
   { device, formerKeys = [], objects }: Matching,
 ): ListedKeys {
   const present = keys.map(namedKey);
   if ('found' in list) return { found: withHalves(list.found, present), problems: [], hasOtherRows: false };
   const [index, former, others] = [indexOf(present), indexOf(formerKeys), indexOf(objects ?? [])];
+  const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
   let hasOtherRows = false;
   const found = new Map<string, Listing>();
   const rowsByName = new Map<string, KeyRow>();
@@ -69,7 +70,10 @@ export function listedKeys(
     if (mistakes <= MAX_PROBLEMS) problems.push(`${row.place}: ${problem()}`);
   };
   for (const row of list.rows) {
-    const matches = matchesOf(row, index);
+    // A YubiHSM lists the certificate of a key among its keys, often with the same label and id.
+    const namesakes = matchesOf(row, index);
+    const keysOnly = namesakes.filter((each) => !certificates.has(each));
+    const matches = keysOnly.length > 0 ? keysOnly : namesakes;
     const names = new Set(matches.map(locatorName));
     const [key] = matches;
     const { newName, wave, columns } = row;

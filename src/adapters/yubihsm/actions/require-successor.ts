@@ -1,11 +1,15 @@
 /** require-successor: finds the key with the material of an old key, under any name, or else its namesake. */
 import { matchCopies } from '../../../device/kit/match-copies.ts';
 import { successorAction } from '../../../device/kit/require-successor.ts';
-import type { Locator } from '../../../keys/key-record.ts';
+import type { KeyRef } from '../../../keys/key-record.ts';
 import { fingerprintKey } from '../objects/fingerprints.ts';
 import { type HsmObject, kindOf, locatorOf } from '../objects/key-model.ts';
 import { keyObjects, refOf } from '../objects/locate.ts';
 import type { YubiHsm } from '../yubihsm.ts';
+
+/** A key that is switched off has no fingerprint, and the successor of a non-exportable key has other material. */
+const isFoundByName = ({ locator, record }: KeyRef): boolean =>
+  locator.fingerprint === null || record?.exportable === false;
 
 export const requireSuccessor = successorAction<YubiHsm>({
   serial: (hsm) => hsm.serial,
@@ -18,14 +22,14 @@ export const requireSuccessor = successorAction<YubiHsm>({
       fingerprint: async (object, method) => (salt === null ? null : await fingerprintKey(hsm, object, salt, [method])),
       isNamesake: (object, { source }) => locatorOf(hsm.serial, object).label === source.label,
     });
-    // A key that is switched off has no fingerprint. The gate compares its namesake with the records of earlier runs.
-    const namesakeOf = (source: Locator): HsmObject | undefined =>
-      (source.fingerprint === null ? objects : []).find((object) => {
+    // The gate compares a namesake with the records of earlier runs.
+    const namesakeOf = ({ locator: source }: KeyRef): HsmObject | undefined =>
+      objects.find((object) => {
         const { class: keyClass, type, label } = locatorOf(hsm.serial, object);
         return keyClass === source.class && type === source.type && label === source.label;
       });
-    return old.map(({ locator }, at) => {
-      const copy = copies[at] ?? namesakeOf(locator);
+    return old.map((key, at) => {
+      const copy = copies[at] ?? (isFoundByName(key) ? namesakeOf(key) : undefined);
       return copy ? refOf(hsm, copy) : null;
     });
   },
