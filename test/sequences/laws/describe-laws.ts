@@ -1,0 +1,46 @@
+/** Defines the tests of the four laws for some rows. The laws of a row share one whole migration. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Player } from '../player.ts';
+import { mistakesOf, requireCorrection } from './corrections.ts';
+import { nameOf, type Row, SEED } from './features.ts';
+import { requireNothingCleared, type Tally } from './knowing-less.ts';
+import { requireSameEnd } from './same-end.ts';
+import { FOLDERS, requireSecondMigration } from './second-migration.ts';
+import { playRow, type WholeMigration } from './whole-migration.ts';
+
+/** A row with few keys can have fewer states than its share, so each row tries more. */
+const SURPLUS = 1.1;
+
+/** The first law must try at least `minStates` states in these rows together. */
+export function describeLaws(rows: readonly Row[], minStates: number): void {
+  const player = new Player();
+  afterAll(() => player.remove());
+  const tally: Tally = { states: 0, checks: 0, exemptions: new Set() };
+  const statesOfRow = Math.ceil((SURPLUS * minStates) / rows.length);
+
+  for (const row of rows)
+    describe(nameOf(row), () => {
+      let migration: WholeMigration;
+      beforeAll(async () => {
+        migration = await playRow(player, row);
+      });
+
+      it('law 1: knowing less clears nothing', () => requireNothingCleared(migration, statesOfRow, tally));
+
+      it('law 2: another way gives the same end', () => requireSameEnd(migration));
+
+      it.each(FOLDERS)('law 3: a second migration ends in %s', (folder) => requireSecondMigration(migration, folder));
+
+      for (const mistake of mistakesOf(row))
+        it(`law 4: the correction of ${mistake.name} counts`, () => requireCorrection(migration, mistake));
+    });
+
+  it(`law 1 has tried at least ${minStates} states`, () => {
+    const { states, checks, exemptions } = tally;
+    process.stdout.write(
+      `Seed ${SEED}: ${rows.length} rows, ${states} states, ${checks} checks with less knowledge.\n`,
+    );
+    for (const name of exemptions) process.stdout.write(`This exemption was needed: ${name}.\n`);
+    expect(states).toBeGreaterThanOrEqual(minStates);
+  });
+}
