@@ -8,7 +8,7 @@ import { requireSameEnd } from './same-end.ts';
 import { FOLDERS, requireSecondMigration } from './second-migration.ts';
 import { playRow, type WholeMigration } from './whole-migration.ts';
 
-/** A row with few keys can have fewer states than its share, so each row tries more. */
+/** The last row may have fewer states than its share, so the others try more. */
 const SURPLUS = 1.1;
 
 /** The first law must try at least `minStates` states in these rows together. */
@@ -18,14 +18,16 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
   const tally: Tally = { states: 0, checks: 0, exemptions: new Set() };
   const statesOfRow = Math.ceil((SURPLUS * minStates) / rows.length);
 
-  for (const row of rows)
+  for (const [index, row] of rows.entries())
     describe(nameOf(row), () => {
       let migration: WholeMigration;
       beforeAll(async () => {
         migration = await playRow(player, row);
       });
 
-      it('law 1: knowing less clears nothing', () => requireNothingCleared(migration, statesOfRow, tally));
+      // A row also makes up for the states that earlier rows did not have.
+      it('law 1: knowing less clears nothing', () =>
+        requireNothingCleared(migration, (index + 1) * statesOfRow, tally));
 
       it('law 2: another way gives the same end', () => requireSameEnd(migration));
 

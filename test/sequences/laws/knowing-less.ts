@@ -41,12 +41,11 @@ function candidatesOf({ player, moments, turn }: WholeMigration): readonly Candi
   return [...shuffled([...undisturbed, ...late], turn), ...shuffled(early, turn)];
 }
 
-/** Tries so many states of the migration, or all if it has fewer. */
-export async function requireNothingCleared(migration: WholeMigration, states: number, tally: Tally): Promise<void> {
+/** Tries the states of the migration until the tally has enough, or none is left. */
+export async function requireNothingCleared(migration: WholeMigration, enough: number, tally: Tally): Promise<void> {
   const { player } = migration;
-  const enough = tally.states + states;
   for (const { moment, setback } of candidatesOf(migration)) {
-    if (tally.states === enough) return;
+    if (tally.states >= enough) return;
     const referee = player.restore(moment.snapshot);
     referee.fixture.transcript.push(...moment.steps, `The victim is ${setback.victim ?? 'no key'}.`);
     await player.continue(referee, setback.steps, setback.victim);

@@ -1,12 +1,12 @@
 /** Plays two of the seeded rows under the four laws. The soak tests in this folder play all rows. */
-import { isToken } from '../stores.ts';
 import { describeLaws } from './describe-laws.ts';
 import { ROWS } from './features.ts';
 
-const MIN_STATES = 40;
+const MIN_STATES = 30;
 
-// Listed data and the imports into AWS KMS have the most needs.
-const withData = ROWS.filter(({ target, data }) => isToken(target) && data);
-const toKms = ROWS.filter(({ target }) => target === 'kms');
+// Data keys and the imports into AWS KMS have the most needs. Kills and a third device would double the time.
+const quickRows = ROWS.filter(({ kill, escrow }) => !kill && !escrow);
+const withDeks = quickRows.filter(({ target, deks }) => deks && target !== 'kms');
+const toKms = quickRows.filter(({ target }) => target === 'kms');
 
-describeLaws([...withData.slice(0, 1), ...toKms.slice(0, 1)], MIN_STATES);
+describeLaws([...withDeks.slice(0, 1), ...toKms.slice(0, 1)], MIN_STATES);

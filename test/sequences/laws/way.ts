@@ -1,4 +1,4 @@
-/** Carries out `migrate` in the way of a row: in waves, from a plan file, with signatures, by the library, or killed. */
+/** Runs `migrate` in the way of a row: in waves, from a plan file, with signatures, by the library, or killed. */
 import { MAIN, startCli } from '../../support/built-cli.ts';
 import type { Said } from '../../support/cli-in-process.ts';
 import { migrateByLibrary } from '../../support/library-migrate.ts';
