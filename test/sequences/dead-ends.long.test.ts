@@ -1,4 +1,5 @@
 /** Small migrations whose screens must lead to the end. */
+import { readFileSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';
 import { Player } from './player.ts';
 
@@ -25,6 +26,14 @@ test('retire finds the successors on a YubiHSM, and takes no stranger for one', 
   const usesOf = (label: string) => misled.truth.source.find((key) => key.label === label)?.uses;
   expect(usesOf('payments-bare-ec')).toContain('sign');
   expect(usesOf('payments-fixed-aes')).toEqual(['decrypt']);
+});
+
+test('the corrected IV of a DEK reaches the new manifest, although the result has the same bytes', async () => {
+  const migration = { from: 'yubihsm', to: 'pkcs11', edits: ['edit deks add dek', 'edit row dek iv'] } as const;
+  const referee = await player.begin({ keys: ['fixed-aes'], dataKey: 'fixed-aes', victims: [], recipe: [], migration });
+  await player.continue(referee, ['migrate --allow-plaintext --cut-over', 'edit row dek right', 'finish']);
+  expect(readFileSync(referee.fixture.path('deks.csv.new'), 'utf8')).toContain('202122232425262728292a2b2c2d2e2f');
+  expect(referee.truth.files.get('dek')?.inPlace).toEqual(referee.truth.target);
 });
 
 test('between two clusters, migrate prints commands that replace the non-exportable keys', async () => {

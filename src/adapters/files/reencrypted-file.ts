@@ -152,7 +152,9 @@ export async function stateOf(path: string): Promise<ReencryptionState> {
   const record = readRecord(path);
   if (record === null) return { state: 'none', record };
   const inPlace = await recordInPlace(path, record);
-  if (inPlace === record) return { state: 'committed', record };
+  // If CBC keeps the IV, a corrected IV gives the same bytes again. Only a commit brings that IV into the new manifest.
+  const isRepeated = record.replaces?.result.sha256 === record.result.sha256;
+  if (inPlace === record && !isRepeated) return { state: 'committed', record };
   // Without hard links, an interrupted commit leaves no file at `path`.
   const isMoved = inPlace !== null || (await statIfThere(path)) === null;
   const isReady =
