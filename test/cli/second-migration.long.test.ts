@@ -115,7 +115,7 @@ test('rollbacks take the migrations back one after the other, and only in that o
 
 test('a kill at any change of a file loses no version of it', async () => {
   const fixture = await migratedOnce();
-  editFile(fixture, `${MANIFEST}.new`, /b\.bin.*\n/, '');
+  for (const manifest of [MANIFEST, `${MANIFEST}.new`]) editFile(fixture, manifest, /b\.bin.*\n/, '');
   const before = versionsOfA(fixture);
   const second = [...addSecondMigration(fixture, LISTED_AGAIN), '--home', '.keyferry/second'];
   await fixture.migrate(4, ...second);
