@@ -494,6 +494,8 @@ function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook):
       block(draft, finding);
       return;
     case 'duplicate':
+      // Finding a key does not do the work of a later step that deletes it.
+      if (finding.outputs !== undefined && step.spec.effect === 'read' && !isKept(step, playbook)) return;
       if (finding.outputs === undefined || !isKept(step, playbook)) conclude(draft, 'duplicate', finding.reason);
       else if (isKeyMaking(step)) draft.there ??= finding.reason;
       return;
