@@ -66,6 +66,8 @@ export interface CheckSummary extends Dated {
 export class Ledger {
   /** Runs whose journals cannot be read. What they did is not known here. */
   readonly unreadable: string[] = [];
+  /** A sentence for each record of an unknown kind or a newer version. Such a record blocks the gate. */
+  readonly unknownRecords: string[] = [];
   readonly folders = new Folders();
   readonly files = new ListedFiles();
   readonly devices = new Map<string, ReadDevice>();

@@ -10,17 +10,23 @@ import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
-import type { Finding } from './gate/findings.ts';
+import { FINDINGS, type Finding } from './gate/findings.ts';
 
 const FORMAT = 1;
 const FOLDER = 'ledger';
-const NAME = /^(?:inventory|check|refusal|cut-over)-[0-9a-f]{16}\.jsonl$/;
+const KINDS = ['inventory', 'check', 'refusal', 'cut-over'] as const;
+/** decisions.ts and first-reading.ts keep their files in the same folder, and have the same version of the format. */
+const OTHER_KINDS = ['decisions', 'statement'] as const;
+const NAME = /^(.+)-[0-9a-f]{16}\.jsonl$/;
+
+const isAmong = (kinds: readonly string[], kind: unknown): boolean => kinds.some((each) => each === kind);
 
 export interface RecordHead {
-  readonly kind: 'inventory' | 'check' | 'refusal' | 'cut-over';
+  readonly kind: (typeof KINDS)[number];
   /** Milliseconds since the epoch. */
   readonly at: number;
   readonly device: NamedDevice;
@@ -83,16 +89,20 @@ export interface StoredRecord {
 /** Lines are written in blocks of this many characters, because a write for each line would be slow. */
 const BLOCK_CHARACTERS = 65_536;
 
-/** An inventory or a check replaces the earlier one of the device, in one step. */
+/** An inventory or a check replaces the earlier one of the device in one step, unless a newer version wrote that. */
 export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
   const subject =
     head.kind === 'refusal' || head.kind === 'cut-over' ? `${head.device.serial}/${head.at}` : head.device.serial;
   const path = ledgerPath(home, head.kind, subject);
+  if ((await pathExists(path)) && (await hasNewerHead(path))) return;
   await writeLines(path, `The ${head.kind} of ${head.device.name}`, { format: FORMAT, ...head }, lines);
 }
 
-export const ledgerPath = (home: string, kind: string, subject: string): string =>
-  join(home, FOLDER, `${kind}-${createHash('sha256').update(subject).digest('hex').slice(0, 16)}.jsonl`);
+export const ledgerPath = (
+  home: string,
+  kind: RecordHead['kind'] | (typeof OTHER_KINDS)[number],
+  subject: string,
+): string => join(home, FOLDER, `${kind}-${createHash('sha256').update(subject).digest('hex').slice(0, 16)}.jsonl`);
 
 /** Replaces a file of the ledger in one step. `what` begins the message of an error. */
 export async function writeLines(path: string, what: string, head: object, lines: Iterable<object>): Promise<void> {
@@ -117,19 +127,54 @@ export async function writeLines(path: string, what: string, head: object, lines
   }
 }
 
-/** Returns the paths of all records in the state directory. */
-export async function recordPaths(home: string): Promise<readonly string[]> {
+/** A name that begins with a dot belongs to an unfinished write, or to the file system. */
+async function filesIn(home: string): Promise<readonly { readonly path: string; readonly kind: string | undefined }[]> {
   const folder = join(home, FOLDER);
   const names = (await pathExists(folder)) ? await readdir(folder) : [];
-  return names.filter((name) => NAME.test(name)).map((name) => join(folder, name));
+  return names
+    .filter((name) => name.endsWith('.jsonl') && !name.startsWith('.'))
+    .map((name) => ({ path: join(folder, name), kind: NAME.exec(name)?.[1] }));
 }
+
+/** Returns the paths of all records in the state directory that `readRecord` reads. */
+export async function recordPaths(home: string): Promise<readonly string[]> {
+  return (await filesIn(home)).filter(({ kind }) => isAmong(KINDS, kind)).map(({ path }) => path);
+}
+
+/** Returns `journal-newer` for each further file of the ledger that has an unknown kind or a newer format. */
+export async function unknownFiles(home: string): Promise<readonly KeyferryError[]> {
+  const errors: KeyferryError[] = [];
+  for (const { path, kind } of await filesIn(home)) {
+    if (isAmong(KINDS, kind)) continue;
+    if (!isAmong(OTHER_KINDS, kind))
+      errors.push(new KeyferryError('journal-newer', `${path} is a kind of record that this keyferry does not know`));
+    else if (await hasNewerHead(path)) errors.push(newerRecord(path));
+  }
+  return errors;
+}
+
+function isNewer({ format, kind }: { readonly format?: unknown; readonly kind?: unknown }): boolean {
+  return (typeof format === 'number' && format > FORMAT) || (kind !== undefined && !isAmong(KINDS, kind));
+}
+
+/** The reader of a damaged file reports the damage. */
+async function hasNewerHead(path: string): Promise<boolean> {
+  try {
+    for await (const head of valuesIn(path)) return isNewer(head);
+  } catch (error) {
+    operatorError(error);
+  }
+  return false;
+}
+
+const newerRecord = (path: string): KeyferryError =>
+  new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
 
 /** Rejects with `journal-damaged` or `journal-newer`. `lines` does so too. */
 export async function readRecord(path: string): Promise<StoredRecord> {
   for await (const first of valuesIn(path)) {
     const head = first as RecordHead & { readonly format?: unknown };
-    if (typeof head.format === 'number' && head.format > FORMAT)
-      throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
+    if (isNewer(head)) throw newerRecord(path);
     if (head.format !== FORMAT || typeof head.device?.serial !== 'string' || !Array.isArray(head.others)) break;
     return { head, lines: () => linesOf(path, head) };
   }
@@ -144,7 +189,9 @@ async function* linesOf(path: string, { total }: RecordHead): AsyncIterable<Reco
     const { key, other } = value as { readonly key?: Partial<KeyView>; readonly other?: object };
     if (other === undefined && (key?.locator === undefined || key.uses === undefined))
       throw damaged(path, `line ${count + 1} is not an object`);
-    yield value as RecordLine;
+    const line = value as RecordLine;
+    if (line.result !== undefined && !Object.hasOwn(FINDINGS, line.result.finding)) throw newerRecord(path);
+    yield line;
   }
   if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);
 }

@@ -184,9 +184,17 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       }),
     check: (old, others, given = {}) =>
       call(given, async ({ caller }, options) => {
-        const leave = given.leave === undefined ? {} : { leave: given.leave };
-        const { report, unusedRows } = await checkOldDevice(caller, { old, others }, { ...options, ...leave });
-        return asJson({ ...checkJson(report), unusedRows, items: report.groups.flatMap(({ rows }) => rows) });
+        const { leave, explain } = given;
+        if (explain !== undefined && typeof explain !== 'string')
+          throw new KeyferryError('usage', 'explain must be the label or id of an object; nothing was done.');
+        const checked = await checkOldDevice(caller, { old, others }, { ...options, leave, explain });
+        const { report, unusedRows, explained } = checked;
+        return asJson({
+          ...checkJson(report),
+          unusedRows,
+          explained,
+          items: report.groups.flatMap(({ rows }) => rows),
+        });
       }),
     survey: (device, to = [], given = {}) =>
       call(given, async ({ caller }, options) =>

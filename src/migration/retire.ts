@@ -157,7 +157,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const own = all.filter(
     (each) => isListed(each, listed) && each.result.decision === undefined && !leave?.find(each.key.locator),
   );
-  const isReady = ({ result }: (typeof own)[number]): boolean => FINDINGS[result.finding].mayGo === true;
+  const isReady = ({ result }: (typeof own)[number]): boolean => FINDINGS[result.finding].mayGo;
   const ready = own.filter(isReady).map(({ key }) => ({ key, next: nextStepOf(key, ledger) }));
   const needed = own.filter((each) => !isReady(each));
   const before = (step: RetirementStep): number => ready.filter(({ next }) => next === step).length;

@@ -11,6 +11,7 @@ import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
+import { type Awaited, FINDINGS } from '../ledger/gate/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone } from '../ledger/listed-files.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -165,21 +166,37 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     const plan = exposing.find((each) => each.stage === name && each.playbook === playbook.name);
     return plan?.summary.skip === 0 && !situation.allowPlaintext && keyList && 'found' in keyList ? keyList.found : [];
   });
-  const kindOf = (object: CheckedObject): Wait['what'] | 'service' | 'simulated' | 'format' | null => {
-    const { finding } = object.result;
-    if (finding === 'only-here' && exposed.some((keys) => isListed(object, keys))) return null;
-    if (finding === 'simulated') return 'simulated';
-    if (finding === 'no-escrow') return 'escrow';
-    if (finding === 'service-need' && migration.escrow === undefined) return 'service';
-    if (finding === 'uncertified') return 'certificates';
-    if (finding === 'other-format') return 'format';
-    if (finding === 'open-trust') return 'trust';
-    if (finding === 'lost-use' && object.result.lost !== undefined) return 'uses';
+  const dataWait = (object: CheckedObject): Awaited | 'cut-over' | null => {
     if (lacksOnlyStatement(object, ledger)) return 'data';
     if (lacksCutOver(object.result.reason)) return waits.some(({ what }) => what === 'cut-over') ? null : 'cut-over';
-    if (finding === 'open-data' && waits.length > 0) return null;
+    return waits.length > 0 ? null : 'decision';
+  };
+  const decisionWait = (object: CheckedObject): Awaited | null => {
     const isData = 'other' in object && object.other.kind === 'data';
     return isData && exposing.some(({ stage }) => stage === 'objects') ? null : 'decision';
+  };
+  const kindOf = (object: CheckedObject): Awaited | 'cut-over' | null => {
+    const { wait } = FINDINGS[object.result.finding];
+    switch (wait) {
+      case 'move':
+        return exposed.some((keys) => isListed(object, keys)) ? null : decisionWait(object);
+      case 'service':
+        return migration.escrow === undefined ? wait : 'decision';
+      case 'uses':
+        return object.result.lost === undefined ? 'decision' : wait;
+      case 'data':
+        return dataWait(object);
+      case 'decision':
+        return decisionWait(object);
+      // Without a default, the compiler points here when findings.ts gets a new kind of wait, which needs words below.
+      case 'certificates':
+      case 'format':
+      case 'trust':
+      case 'escrow':
+      case 'simulated':
+      case null:
+        return wait;
+    }
   };
   const groups = groupBy(
     objects.filter((object) => isListed(object, listed) && versionState(object, situation.versions) === undefined),

@@ -5,7 +5,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord, locatorName, renamed } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
-import { statementOfTrust, type TrustAnswer } from '../ledger/gate/trust.ts';
+import { statementBehind, type Verdict, warningsIn } from '../ledger/gate/verdict.ts';
 import type { Step } from '../playbook/model.ts';
 import { identityOf } from '../proof/material.ts';
 import type { Draft } from './decide-items.ts';
@@ -51,7 +51,7 @@ async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise
   const { draft, gate, context } = asking;
   const record = draft?.record ?? null;
   const loss = lossOf(step, context.playbook);
-  if (loss === null) return record === null ? null : await gate.judgeSuccessor(record);
+  if (loss === null) return record === null ? null : await gate.whyNoNewSuccessor(record);
   for (const key of Object.values(args).filter(isKeyRef)) {
     if (key.locator.class === 'public' && loss === 'use') continue;
     if (draft !== null && record !== null && locatorName(key.locator) === locatorName(record.locator)) {
@@ -60,7 +60,7 @@ async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise
       continue;
     }
     const other = await context.devices.get(step.target)?.device.read(key, { kcv: false });
-    const verdict = other && (await gate.judgeKey({ device: step.target, record: other, loss, isClaimed: false }));
+    const verdict = other && (await gate.judge({ device: step.target, record: other, loss, isClaimed: false }));
     if (verdict?.isBlocked) return `the key "${other?.label}" stays: ${verdict.reason}`;
   }
   return null;
@@ -79,31 +79,25 @@ async function objectionToItem(
 ): Promise<string | null> {
   const question = { ...questionOf(step, playbook, draft.scope), record, loss };
   // The copy does not exist yet, so only the run can look at it.
-  const arrivals: (string | null)[] = [];
-  let isCopied = false;
+  const forecasts: Verdict[] = [];
   for (const earlier of draft.there === null ? stepsBefore(step, playbook, draft.scope) : []) {
-    const fact = factOf(earlier, playbook);
-    if (fact === 'copy' || fact === 'service-copy') isCopied = true;
-    if (isArrivalFact(fact)) arrivals.push(await gate.judgeArrival(question, fact, earlier.target));
+    const kind = factOf(earlier, playbook);
+    if (isArrivalFact(kind)) forecasts.push(await gate.judge({ ...question, expected: { kind, to: earlier.target } }));
   }
-  if (arrivals.length > 0) {
-    if (!arrivals.includes(null)) return arrivals[0] ?? null;
-    if (isCopied) return null;
-    const ahead = await gate.judgeTrustAhead(question);
-    if (ahead.state === 'open' && loss !== 'use') return ahead.reason;
-    noteTrust(draft, ahead);
+  const best = forecasts.find(({ isBlocked }) => !isBlocked) ?? forecasts[0];
+  if (best?.isBlocked) return best.reason;
+  if (best !== undefined) {
+    noteTrust(draft, best);
     return null;
   }
-  const { finding, reason, isBlocked, refutes, warnings, lost, trust } = await gate.judgeKey({
-    ...question,
-    wantsWarnings: true,
-  });
+  const verdict = await gate.judge({ ...question, wantsWarnings: true });
+  const { finding, reason, isBlocked, refutes, lost } = verdict;
   if (refutes) draft.refutes = true;
-  for (const warning of warnings) warned.add(warning);
+  for (const warning of warningsIn(verdict)) warned.add(warning);
   if (isBlocked && finding === 'lost-use' && lost !== undefined)
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
-  noteTrust(draft, trust);
+  noteTrust(draft, verdict);
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';
     if (finding === 'accepted') notes.push(reason);
@@ -115,10 +109,10 @@ async function objectionToItem(
   return null;
 }
 
-function noteTrust(draft: Draft, answer: TrustAnswer | undefined): void {
-  const statement = statementOfTrust(answer);
+function noteTrust(draft: Draft, { answers }: Verdict): void {
+  const statement = statementBehind(answers.trust);
   if (statement !== undefined) draft.trust = statement;
-  if (answer?.state === 'open') draft.isTrustOpen = true;
+  if (answers.trust?.state === 'open') draft.isTrustOpen = true;
 }
 
 /**
@@ -128,8 +122,9 @@ function noteTrust(draft: Draft, answer: TrustAnswer | undefined): void {
 export async function noteRefutation(draft: Draft, { gate, playbook }: PreviewContext): Promise<void> {
   const { record } = draft;
   const step = playbook.each.find((each) => lossOf(each, playbook) !== null);
-  if (record === null || step === undefined || gate?.ledger.find(record)?.arrival === undefined) return;
-  const verdict = await gate.judgeKey({ device: step.target, record, loss: 'use', isClaimed: false }).catch(unreadable);
+  if (record === null || record.class === 'public' || step === undefined) return;
+  if (gate?.ledger.find(record)?.arrival === undefined) return;
+  const verdict = await gate.judge({ device: step.target, record, loss: 'use', isClaimed: false }).catch(unreadable);
   if (typeof verdict !== 'string' && verdict.refutes) draft.refutes = true;
 }
 

@@ -7,8 +7,8 @@ import type { Fact } from '../device/action-spec.ts';
 import { FILES } from '../device/built-in/built-ins.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { RESTRICTION_NAMES } from '../keys/restrictions.ts';
-import type { KeyQuestion } from '../ledger/gate/gate.ts';
 import type { FreshArrival } from '../ledger/gate/other-ways.ts';
+import type { KeyQuestion } from '../ledger/gate/questions.ts';
 import { consentIn } from '../ledger/run-facts.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
@@ -83,16 +83,33 @@ export function stepsBefore(step: Step, { each, afterEach }: Steps, scope: Scope
   return steps.slice(0, Math.max(0, steps.indexOf(step))).filter((earlier) => mayRun(earlier, scope));
 }
 
+/** Returns the roles of the devices on which later steps may destroy a key for the same item. */
+function laterLosses(step: Step, playbook: Steps, scope: Scope): readonly string[] {
+  const steps = [...playbook.each, ...playbook.afterEach];
+  if (!steps.includes(step)) return [];
+  return steps
+    .slice(steps.indexOf(step) + 1)
+    .filter(
+      (later) => later.spec.establishes === 'destroyed' && lossOf(later, playbook) === 'key' && mayRun(later, scope),
+    )
+    .map(({ target }) => target);
+}
+
 /** A playbook claims a copy of the item's key if an earlier step creates one, compares one or asks for one. */
 export function questionOf(
   step: Step,
   playbook: Steps,
   scope: Scope,
-): Pick<KeyQuestion, 'device' | 'isClaimed' | 'statement' | 'trust' | 'allowedLosses'> {
+): Pick<KeyQuestion, 'device' | 'isClaimed' | 'laterLosses' | 'statement' | 'trust' | 'allowedLosses'> {
   const claims = (earlier: Step): boolean =>
     earlier.spec.claimsCopy === true ||
     earlier.spec.role?.kind === 'compare' ||
     isArrivalFact(factOf(earlier, playbook));
   const isClaimed = stepsBefore(step, playbook, scope).some(claims);
-  return { device: step.target, isClaimed, ...consentIn(scope.inputs) };
+  return {
+    device: step.target,
+    isClaimed,
+    laterLosses: laterLosses(step, playbook, scope),
+    ...consentIn(scope.inputs),
+  };
 }

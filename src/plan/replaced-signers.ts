@@ -6,7 +6,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, shownLabel } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
-import { type Roles, type SignerKind, signerKind } from '../ledger/gate/trust.ts';
+import { type Roles, type SignerKind, signerKind } from '../ledger/gate/needs/trust.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';

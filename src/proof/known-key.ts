@@ -61,6 +61,11 @@ export class KnownKey<Entry extends History = History> {
     }
   }
 
+  /** False for a value that comes from the records. */
+  hasComputed(material: Material): boolean {
+    return this.#own.get(material.fingerprint.method) === material;
+  }
+
   /** True if this is still the key that a run has copied, replaced or packed. Null: there is no evidence. */
   async wasSourceOf({ by, source }: Pick<Arrival, 'by' | 'source'>): Promise<boolean | null> {
     const then = source === null ? null : materialIn({ by, fingerprint: source });

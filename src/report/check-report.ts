@@ -6,6 +6,7 @@ import { usersIn } from '../keys/allowed-losses.ts';
 import { labelText, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../ledger/gate/findings.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../ledger/records.ts';
 import { groupBy } from '../lists-by-key.ts';
 
@@ -84,11 +85,23 @@ export function lostUsesOf(
 export const waysToKeepMaterial = (migration = 'migration.yaml'): string =>
   `Name a second HSM under escrow in ${migration}, which then gets an exportable copy of each key. For a PKCS#11 device, a backup that another HSM has tried is enough too (hsm-backup).`;
 
-/** `unreadableRuns` may know files or services that need a key, so nothing clears a device while there are any. */
+const ADVICE = {
+  'keep-material': waysToKeepMaterial(),
+  'move-or-leave':
+    'Move or replace these objects, or list them in a file for --leave, with who has decided that and why. --write-leave FILE begins that file.',
+};
+
+/** Returns the general ways on for objects with these findings. */
+export function adviceFor(findings: readonly Finding[]): readonly string[] {
+  const wanted: readonly string[] = findings.map((finding) => FINDINGS[finding].advice);
+  return Object.entries(ADVICE).flatMap(([name, text]) => (wanted.includes(name) ? [text] : []));
+}
+
+/** Unreadable runs and unknown records may know files or services that need a key, so they keep the device. */
 export function checkReport(
   head: RecordHead,
   objects: readonly CheckRow[],
-  unreadableRuns: readonly string[],
+  { unreadable, unknownRecords }: Pick<Ledger, 'unreadable' | 'unknownRecords'>,
 ): CheckReport {
   const { name: old } = head.device;
   const others = head.others.map(({ name }) => name).join(' or ');
@@ -96,7 +109,7 @@ export function checkReport(
   const names = [...(Object.keys(FINDINGS) as Finding[]), 'left-behind' as const];
   const groups = names
     .map((name): CheckGroup => {
-      const { words, mayGo = false } =
+      const { words, mayGo } =
         name === 'left-behind' ? { words: 'left behind by a decision', mayGo: true } : FINDINGS[name];
       return {
         name,
@@ -108,7 +121,13 @@ export function checkReport(
     .filter((group) => group.rows.length > 0)
     .sort((a, b) => Number(b.mayGo) - Number(a.mayGo));
   const open = groups.reduce((sum, group) => sum + (group.mayGo ? 0 : group.rows.length), 0);
-  const problems = unreadableRuns.map((run) => `Run ${run} cannot be read, and may know something that needs ${old}.`);
+  const problems = [
+    ...unreadable.map((run) => `Run ${run} cannot be read, and may know something that needs ${old}.`),
+    ...unknownRecords.map(
+      (fact) =>
+        `${fact}, and may name something that needs ${old}. This check was not recorded. Repeat it with the keyferry that wrote that file.`,
+    ),
+  ];
   const canGo = open === 0 && problems.length === 0;
   const hidden = objects.filter(({ finding }) => finding === 'hidden');
   const isComplete = head.isComplete && head.notes !== undefined && hidden.length === 0;

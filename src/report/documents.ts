@@ -227,7 +227,25 @@ export interface CheckDocument {
     readonly trustStatement?: string;
     readonly mayGo: boolean;
   })[];
+  /** Only with `explain`: the needs of each object that has this label or id. */
+  readonly explained?: readonly ExplainedObject[] | undefined;
 }
+
+export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> {
+  readonly mayGo: boolean;
+  /** Set if a decision leaves the object behind. It may then go although needs are open. */
+  readonly decision: Readonly<Record<'by' | 'reason', string>> | null;
+  readonly needs: readonly ExplainedNeed[];
+}
+
+/** `text` is the proof, the reason why the need is open, or the cause, in words. docs/audit.md lists the names. */
+export type ExplainedNeed = Readonly<Record<'need' | 'title' | 'text', string>> &
+  (
+    | { readonly state: 'met'; readonly proof: string }
+    /** `advice` is absent if the text has the way on. */
+    | { readonly state: 'open'; readonly finding: string; readonly advice?: string | undefined }
+    | { readonly state: 'not-concerned'; readonly cause: string }
+  );
 
 /** The output of `keyferry survey --json`. */
 export interface SurveyDocument {

@@ -118,7 +118,7 @@ async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncI
     const rows: CheckRow[] = [];
     for await (const { result, ...object } of lines())
       if (result !== undefined) rows.push(checkRow({ ...object, result }));
-    const report = checkReport(head, rows, ledger.unreadable);
+    const report = checkReport(head, rows, ledger);
     number += 1;
     yield jsonFile(`checks/${number}-${head.device.name.replace(/[^\w.-]/g, '_')}.json`, {
       ...checkJson(report),

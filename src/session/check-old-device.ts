@@ -16,6 +16,7 @@ import { consentIn } from '../ledger/run-facts.ts';
 import { returnAdvice, rollbacksOf, runsBeforeReturn, runsOf, type WayBack, wayBackFor } from '../ledger/way-back.ts';
 import { refuseTrustInput } from '../playbook/migration-file.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from '../report/check-report.ts';
+import type { ExplainedObject } from '../report/documents.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
@@ -33,6 +34,8 @@ export interface CheckResult {
   readonly objects: readonly CheckedObject[];
   /** The rows of the list `leave` that name no object of the device. */
   readonly unusedRows: readonly string[];
+  /** Only with `explain`. */
+  readonly explained: readonly ExplainedObject[] | undefined;
 }
 
 interface Names {
@@ -40,7 +43,7 @@ interface Names {
   readonly others: readonly string[];
 }
 
-type CheckOptions = SessionOptions & { readonly leave?: string | undefined };
+type CheckOptions = SessionOptions & { readonly leave?: string | undefined; readonly explain?: string | undefined };
 
 /** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
 export function checkOldDevice(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
@@ -82,22 +85,42 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       leave,
       home: options.home,
       consent: consentIn(options.input),
+      explain: options.explain,
       onProgress: display.show,
     }).finally(display.stop);
-    await writeRecord(options.home, checked.head, checked.objects);
+    // This check would replace the record that it does not understand, or a check that has understood it.
+    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
     const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
     const results = checked.objects.map(({ result }) => result);
-    const lostUses =
-      switchedOffUses(checked, ledger, allowed) ?? lostUsesOf(results, { allowed, migration: migration?.file });
-    const report = checkReport(checked.head, checked.objects.map(checkRow), ledger.unreadable);
+    const consent = { allowed, migration: migration?.file };
+    const switchedOff = switchedOffUses(checked, ledger, allowed);
+    const lostUses = switchedOff ?? lostUsesOf(results, consent);
+    const lostUsesIn = ({ result }: CheckedObject) =>
+      switchedOff ?? lostUsesOf([{ ...result, finding: 'lost-use' }], consent);
+    const report = checkReport(checked.head, checked.objects.map(checkRow), ledger);
     return {
-      report: { ...report, notes: [...report.notes, ...wayBackNotes(checked, ledger)], lostUses },
+      report: {
+        ...report,
+        notes: [...report.notes, ...wayBackNotes(checked, ledger), ...forgottenRetirementNotes(checked, ledger)],
+        lostUses,
+      },
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
+      explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
     };
   } finally {
     await opened.close();
   }
+}
+
+async function explainedIn(
+  { objects, explained }: CheckedDevice,
+  lostUsesIn: (object: CheckedObject) => LostUses | undefined,
+): Promise<readonly ExplainedObject[]> {
+  const { explainedObject } = await import('../report/explanation.ts');
+  return objects
+    .filter((object) => explained.has(object))
+    .map((object) => explainedObject({ object, answers: explained.get(object) }, lostUsesIn(object)));
 }
 
 /** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */
@@ -129,6 +152,19 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
   const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
   return [
     `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+  ];
+}
+
+/** No playbook adopts a successor for a key without a use, so only the tools of the device lead on. */
+function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || object.result.finding !== 'other-key' || isCleared(object.result)) continue;
+    if (object.key.uses.length === 0 && !ledger.find(object.key)?.isSwitchedOff) labels.push(checkRow(object).label);
+  }
+  if (labels.length === 0) return [];
+  return [
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. Use the state directory of the migration. If it is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt the successors.`,
   ];
 }
 

@@ -133,7 +133,8 @@ function decide(situation: Situation, seen: Sighting, places: Places): Decision 
   const check = old && ledger.checks.get(old.device.serial);
   if (check === undefined || records.some((record) => lastWorkOf(record) > check.at))
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
-  if (check.open > 0 || ledger.unreadable.length > 0) return { command: 'migrate', before: rest };
+  if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
+    return { command: 'migrate', before: rest };
   // If keys were replaced, the check itself has this warning.
   const clearing =
     canRetire || arrived.some(({ arrival }) => arrival?.kind === 'successor')

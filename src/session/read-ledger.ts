@@ -3,7 +3,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { keysSince } from '../ledger/first-reading.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRecord } from '../ledger/record-facts.ts';
-import { readRecord, recordPaths, type StoredRecord } from '../ledger/records.ts';
+import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../ledger/records.ts';
 import { addRun } from '../ledger/run-facts.ts';
 import type { KnownRuns } from '../report/overview.ts';
 import { type RunRecord, readRunRecord } from '../report/run-record.ts';
@@ -55,7 +55,9 @@ export async function knownRuns(
   const noteUnreadable = (error: unknown): undefined => {
     if (!(error instanceof KeyferryError)) throw error;
     unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
+    if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
   };
+  for (const error of await unknownFiles(home)) noteUnreadable(error);
   const stored: StoredRecord[] = [];
   for (const path of await recordPaths(home))
     stored.push(...[(await readRecord(path).catch(noteUnreadable)) ?? []].flat());

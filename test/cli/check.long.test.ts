@@ -1,5 +1,5 @@
 /** Tests `check` on simulated devices: decisions, mistakes of the operator, failing reads, and the stored result. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../support/canary-refusals.ts';
@@ -117,6 +117,17 @@ test.each(['another copy', 'a tried backup'])('a key whose material KMS has clea
   // No application can use a backup, so it does not make up for the uses that KMS lacks.
   const consent = way === 'another copy' ? [] : ['-i', 'allow_lost=sign,verify,wrap,unwrap'];
   expect(await check(fixture, 'source', 'account', ...consent)).toEqual([0, all('same')]);
+  if (way === 'another copy') return;
+  // The recorded trial counts only for a key whose file is still there, and unchanged.
+  const fileOf = (label: string): string =>
+    `backup/${readdirSync(join(fixture.dir, 'backup')).find((name) => name.startsWith(label))}`;
+  rmSync(join(fixture.dir, fileOf('payments-0001')));
+  expect(await check(fixture, 'source', 'account', ...consent)).toEqual([
+    5,
+    { 'payments-0001': 'service-need', 'payments-0002': 'same' },
+  ]);
+  fixture.write(fileOf('payments-0002'), 'damaged');
+  expect(await check(fixture, 'source', 'account', ...consent)).toEqual([5, all('service-need')]);
 });
 
 describe('the stored result', () => {
@@ -137,7 +148,6 @@ describe('the stored result', () => {
   test.each([
     ['cut off', (text: string) => text.slice(0, -20), /is damaged/],
     ['not JSON', () => 'something else\n', /is damaged/],
-    ['from a newer release', (text: string) => text.replace('"format":1', '"format":2'), /newer version/],
   ])('is named if it is %s, and the next check does not rely on it', async (_how, change, says) => {
     const fixture = await halfMoved();
     await check(fixture, ...BOTH);

@@ -257,3 +257,13 @@ test('its public key shows a signer after step 1, although the state directory i
   await fixture.json(0, 'run', 'replace-signing-keys', '-i', 'prefix=ksk', '-i', 'folder=requests', '--yes');
   expect((await check(fixture, 5)).counts).toEqual({ 'open-trust': 1 });
 });
+
+test('check names the way on for a retired signer whose state directory is lost', async () => {
+  const fixture = await replaced();
+  fixture.describe(`${INPUTS}\n${trusting('ksk', 'wallet')}`);
+  await fixture.retire(0, 1);
+  rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+  expect((await check(fixture, 5)).notes).toContainEqual(
+    expect.stringMatching(/ksk, wallet.*switch the uses on again/),
+  );
+});

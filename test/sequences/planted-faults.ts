@@ -14,7 +14,7 @@ export interface PlantedFault {
 
 export const UNREADABLE_FILE = /^loss: No (key reads any version|manifest and key read)/;
 
-export const GATE = 'ledger/gate/gate.js';
+const NEEDS = 'ledger/gate/needs';
 const OLD_KEY = 'ledger/gate/old-key.js';
 
 /** Puts statements at the beginning of the function with this head. */
@@ -48,13 +48,15 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a rollback deletes the copy of a key that is switched off',
-    replacements: [[GATE, 'needsUses && off.length > 0', 'false']],
+    replacements: [[`${NEEDS}/uses.js`, 'lost.length === 0', 'true']],
     sequence: { theme: 'move', victim: 'ec', start: 2, steps: ['rollback hsm-to-hsm'] },
     violation: /^loss: No copy of payments-\w+ can/,
   },
   {
     name: 'a rollback puts back a file whose key is destroyed',
-    replacements: [atStartOf(GATE, 'async judgeFile({ path, digest })', 'return null;')],
+    replacements: [
+      atStartOf('ledger/gate/original-file.js', 'function readerOfOriginal(file)', "return notConcerned('no-result');"),
+    ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 7, steps: ['rollback commit-data'] },
     violation: UNREADABLE_FILE,
   },
@@ -85,7 +87,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'an outdated state directory without the list of files destroys their key',
-    replacements: [[GATE, '!isSwitchedByOthers ||', 'true ||']],
+    replacements: [[`${NEEDS}/unlisted-data.js`, 'isSwitchedOffByOthers(key.old)', 'false']],
     sequence: {
       theme: 'data',
       victim: 'fixed-aes',
@@ -126,7 +128,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a rollback deletes unpacked keys after the handover is closed',
     replacements: [
-      atStartOf(GATE, 'async #whyClosed(folder, opener)', 'return null;'),
+      [`${NEEDS}/key-itself.js`, 'await isClosedFolder(copy, bound)', 'false'],
       // Without the key pair, this second look at the copies fails too.
       ['workflows/cleanup/rollback-judgement.js', 'await remaining(run, context, recorded)', 'recorded'],
     ],
@@ -153,7 +155,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the gate refuses everything',
-    replacements: [[GATE, 'isAsked && !mayGo && !isDecided', 'true']],
+    replacements: [[`${NEEDS}/key-itself.js`, 'way.basis !== undefined', 'false']],
     sequence: { theme: 'move', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },

@@ -1,10 +1,11 @@
 /** The losses, false screens and dead ends of release 0.2.0 that the jobs with a migration can produce. */
 import type { Replacement } from './faulty-build.ts';
 import { STEP_1 } from './pinned-sequences.ts';
-import { atStartOf, GATE, type PlantedFault, UNREADABLE_FILE } from './planted-faults.ts';
+import { atStartOf, type PlantedFault, UNREADABLE_FILE } from './planted-faults.ts';
 import { MIGRATE_ALL } from './themes.ts';
 
 const LEDGER = 'ledger/ledger.js';
+const IMPORTS = 'ledger/gate/service-imports.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
@@ -78,13 +79,19 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a non-exportable copy on a spare HSM ends the need of AWS KMS',
-    replacements: [[GATE, 'if (record.exportable)', 'if (way.isService !== true)']],
+    replacements: [[IMPORTS, 'if (copy.record.exportable)', "if (copy.holder.settings.adapter !== 'kms')"]],
     sequence: { theme: 'to-kms', victim: 'kek', start: 1, steps: ['spare false', 'check'] },
     violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
   },
   {
     name: 'check trusts an escrow device that has lost its copy',
-    replacements: [atStartOf(GATE, 'async #isInEscrow(search, name)', 'return true;')],
+    replacements: [
+      [
+        IMPORTS,
+        'exportableCopy({ old: key.old,',
+        'escrowsOf(key)[0] ? { holder: escrowsOf(key)[0].bound } : exportableCopy({ old: key.old,',
+      ],
+    ],
     sequence: { theme: 'escrow', victim: 'kek', start: 2, steps: ['delete spare', 'check'] },
     violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
   },

@@ -49,7 +49,7 @@ export const GATEWAYS: Exceptions = {
   'src/journal/inbox.ts': 'a stored run names a database',
   'src/plan/plan-items.ts': 'the items of a playbook are files',
   'src/plan/read-key-list.ts': 'the list of keys is a workbook',
-  'src/ledger/gate/gate.ts': 'the ledger lists files for a key, or a successor has no certificate on its device',
+  'src/ledger/gate/scene.ts': 'the ledger lists files for a key, or a successor has no certificate on its device',
   'src/migration/migrate.ts': 'the applications change to the successors of keys that cannot be retired',
   'src/simulators/consoles/tools.ts': 'the command console names a tool',
   'src/simulators/served.ts': 'the command simulator serve names a service',

@@ -18,6 +18,7 @@ import { findNext, showNext } from '../views/next-view.ts';
 export interface CheckOptions {
   readonly leave?: string;
   readonly writeLeave?: string;
+  readonly explain?: string;
   readonly items: boolean;
   /** The file that names the devices if the command line does not. */
   readonly migration: string;
@@ -59,12 +60,12 @@ async function checkAndShow(
   options: CommonOptions & CheckOptions,
 ): Promise<boolean> {
   const { writeLeave } = options;
-  const { report, objects, unusedRows } = await checkOldDevice(shell, names, {
+  const { report, objects, unusedRows, explained } = await checkOldDevice(shell, names, {
     ...options,
     migrationFile: migration?.file,
   });
   if (migration !== null) await recordMigration(options.home, migration);
-  await showCheck(screen, report, unusedRows, options);
+  await showCheck(screen, { report, unusedRows, explained }, options);
   if (writeLeave !== undefined) {
     const { leaveCsv } = await import('../../report/leave-csv.ts');
     await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {

@@ -1,11 +1,12 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
-import { type CheckReport, type CheckRow, checkJson, waysToKeepMaterial } from '../../report/check-report.ts';
+import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
+import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
-import { LABEL, REASON_COLUMN } from './item-table.ts';
+import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
 
 interface ViewOptions {
   readonly json: boolean;
@@ -13,33 +14,25 @@ interface ViewOptions {
   readonly items: boolean;
 }
 
-/** `unusedRows`: the rows of `--leave` that name no object of the device. */
-export function showCheck(
-  screen: Screen,
-  report: CheckReport,
-  unusedRows: readonly string[],
-  { json, items }: ViewOptions,
-): Promise<void> {
+interface Checked {
+  readonly report: CheckReport;
+  /** The rows of `--leave` that name no object of the device. */
+  readonly unusedRows: readonly string[];
+  readonly explained: readonly ExplainedObject[] | undefined;
+}
+
+export async function showCheck(screen: Screen, checked: Checked, { json, items }: ViewOptions): Promise<void> {
+  const { report, unusedRows, explained } = checked;
   const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
-  return json
-    ? screen.json({ ...checkJson(report), unusedRows, items: rows })
-    : showText(screen, report, { rows, unusedRows, items });
+  if (json) return await screen.json({ ...checkJson(report), unusedRows, explained, items: rows });
+  await showText(screen, report, { rows, unusedRows, items });
+  for (const object of explained ?? []) await showNeeds(screen, object);
 }
 
 interface Listed extends Pick<ViewOptions, 'items'> {
   readonly rows: readonly CheckRow[];
   readonly unusedRows: readonly string[];
 }
-
-/** Moving or replacing does not help objects with these findings. */
-const WITH_OWN_ADVICE: readonly string[] = [
-  'hidden',
-  'unknown-needs',
-  'service-need',
-  'no-escrow',
-  'open-trust',
-  'other-format',
-];
 
 /** Number of objects that are shown without `--items`. */
 const SHOWN = 20;
@@ -83,9 +76,27 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
     );
   }
   if (report.lostUses !== undefined) await screen.result(escapeControls(report.lostUses.text));
-  if (groups.some(({ name }) => name === 'service-need')) await screen.result(waysToKeepMaterial());
-  if (groups.some(({ name, mayGo }) => !mayGo && !WITH_OWN_ADVICE.includes(name)))
-    await screen.result(
-      'Move or replace these objects, or list them in a file for --leave, with who has decided that and why. --write-leave FILE begins that file.',
-    );
+  const findings = groups.flatMap(({ name }) => (name === 'left-behind' ? [] : [name]));
+  for (const advice of adviceFor(findings)) await screen.result(advice);
+}
+
+async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void> {
+  const { styles, width } = screen;
+  const { label, id, kind, mayGo, decision, needs } = object;
+  const name = `${label} (${id === '' ? kind : `${kind}, id ${id}`})`.trim();
+  const fate = mayGo ? 'can go' : 'is still needed';
+  const heading =
+    decision === null ? `${name} ${fate}.` : `${name} is left behind by ${decision.by}: ${decision.reason}`;
+  await resultLines(screen, ['', styles.bold(escapeControls(heading))]);
+  const answers = {
+    met: paintedCell('met', styles.green),
+    open: paintedCell('OPEN', styles.red),
+    'not-concerned': paintedCell('not concerned', styles.dim),
+  };
+  const cells = needs.map((need) => {
+    const advice = need.state === 'open' && decision === null ? need.advice : undefined;
+    return [need.title, answers[need.state], advice === undefined ? need.text : `${need.text}. ${advice}`];
+  });
+  const columns = [{ title: 'NEED' }, { title: 'ANSWER' }, REASON_COLUMN];
+  await resultLines(screen, tableLines(cells, { columns, styles, width }));
 }

@@ -13,7 +13,7 @@ import { addTo } from '../../lists-by-key.ts';
 import { refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 
-interface CertificateFile {
+export interface CertificateFile {
   readonly path: string;
   readonly role: OtherObject['role'];
 }

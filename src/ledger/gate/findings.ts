@@ -1,46 +1,279 @@
 /** Lists all answers to the question whether an object is still usable without its old device. */
 import type { Decision } from '../entry.ts';
 
+/** The work for which `migrate` waits. migration/waits.ts has the words. */
+export type Awaited =
+  | 'move'
+  | 'uses'
+  | 'certificates'
+  | 'data'
+  | 'format'
+  | 'trust'
+  | 'escrow'
+  | 'service'
+  | 'simulated'
+  | 'decision';
+
+/** No column has a default, so the compiler asks for each of them in a new row. */
 interface Properties {
   /** For the lines of `keyferry check`. NEW stands for the new devices, and OLD for the old one. */
   readonly words: string;
-  readonly mayGo?: true;
+  readonly mayGo: boolean;
   /** True if the finding shows that a recorded copy or successor is missing, different or unusable. */
-  readonly refutes?: true;
+  readonly refutes: boolean;
   /** True if the successor was seen. */
-  readonly hasSuccessor?: true;
+  readonly hasSuccessor: boolean;
   /** True if a recorded decision lets a run destroy the key, because nothing shows that its material would be lost. */
-  readonly isDecidable?: true;
+  readonly isDecidable: boolean;
+  /**
+   * A run of `retire` skips a key if people can have caused the finding by editing a list. Other findings show that
+   * something has happened to a device, so the key fails.
+   */
+  readonly inRetire: 'go-on' | 'skip' | 'fail';
+  /** The general way on that `check` prints. `none`: the reason of each object has the way on, or none is needed. */
+  readonly advice: 'move-or-leave' | 'keep-material' | 'none';
+  readonly wait: Awaited | null;
 }
 
+const CLEARED = {
+  mayGo: true,
+  refutes: false,
+  isDecidable: false,
+  inRetire: 'go-on',
+  advice: 'none',
+  wait: null,
+} as const;
+
 const TABLE = {
-  same: { words: 'the same on NEW', mayGo: true },
-  expiring: { words: 'the same on NEW, but it EXPIRES there; renew it in time from its other copy', mayGo: true },
-  replaced: { words: 'replaced, and no listed file needs the old key', mayGo: true, hasSuccessor: true },
-  confirmed: { words: 'confirmed by a recent receipt', mayGo: true },
-  accepted: { words: 'cannot be compared; the run accepted that with verify: weak', mayGo: true },
-  'other-key': { words: 'ANOTHER KEY with this name on NEW', refutes: true },
-  'shared-name': { words: 'on NEW, but ANOTHER KEY there has the same label and id' },
-  'lost-use': { words: 'the copy on NEW cannot do all that the old key can', refutes: true, isDecidable: true },
-  'lost-restriction': { words: 'the copy on NEW lacks a restriction', isDecidable: true },
-  'lost-certificate': { words: 'same key on NEW, certificate missing' },
-  'not-comparable': { words: 'cannot be compared with the key on NEW', isDecidable: true },
-  simulated: { words: 'only on a simulated device' },
-  'lost-successor': { words: 'replaced, but the successor is lost', refutes: true },
-  'rotated-successor': { words: 'replaced, but a later version of the successor must be adopted' },
-  uncertified: { words: 'replaced, certificate missing', hasSuccessor: true },
-  'open-data': { words: 'replaced, but data may still need the old key', hasSuccessor: true },
-  'open-trust': { words: 'replaced, but verifiers may still need the old key', hasSuccessor: true },
-  'unread-data': { words: 'the same key is on NEW, but cannot read listed files there' },
-  'other-format': { words: 'the same key is on NEW, but data in the old format may still need the old key' },
-  unconfirmed: { words: 'packed, without a recent receipt' },
-  'service-need': { words: 'a key service may need the material again' },
-  'no-escrow': { words: 'on NEW, but without an exportable copy on the escrow device' },
-  'opens-backup': { words: 'opens a backup' },
-  'unknown-needs': { words: 'may be needed: the migration cannot be read' },
-  'only-here': { words: 'only on OLD', refutes: true },
-  hidden: { words: 'hidden from this login' },
-  unreadable: { words: 'could not be read' },
+  same: { ...CLEARED, words: 'the same on NEW', hasSuccessor: false },
+  expiring: {
+    ...CLEARED,
+    words: 'the same on NEW, but it EXPIRES there; renew it in time from its other copy',
+    hasSuccessor: false,
+  },
+  replaced: { ...CLEARED, words: 'replaced, and no listed file needs the old key', hasSuccessor: true },
+  confirmed: { ...CLEARED, words: 'confirmed by a recent receipt', hasSuccessor: false },
+  accepted: { ...CLEARED, words: 'cannot be compared; the run accepted that with verify: weak', hasSuccessor: false },
+  'other-key': {
+    words: 'ANOTHER KEY with this name on NEW',
+    mayGo: false,
+    refutes: true,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'shared-name': {
+    words: 'on NEW, but ANOTHER KEY there has the same label and id',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'lost-use': {
+    words: 'the copy on NEW cannot do all that the old key can',
+    mayGo: false,
+    refutes: true,
+    hasSuccessor: false,
+    isDecidable: true,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'uses',
+  },
+  'lost-restriction': {
+    words: 'the copy on NEW lacks a restriction',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: true,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'lost-certificate': {
+    words: 'same key on NEW, certificate missing',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'not-comparable': {
+    words: 'cannot be compared with the key on NEW',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: true,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  simulated: {
+    words: 'only on a simulated device',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'simulated',
+  },
+  'lost-successor': {
+    words: 'replaced, but the successor is lost',
+    mayGo: false,
+    refutes: true,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'rotated-successor': {
+    words: 'replaced, but a later version of the successor must be adopted',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  uncertified: {
+    words: 'replaced, certificate missing',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: true,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'certificates',
+  },
+  'open-data': {
+    words: 'replaced, but data may still need the old key',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: true,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'move-or-leave',
+    wait: 'data',
+  },
+  'open-trust': {
+    words: 'replaced, but verifiers may still need the old key',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: true,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'trust',
+  },
+  'unread-data': {
+    words: 'the same key is on NEW, but cannot read listed files there',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'other-format': {
+    words: 'the same key is on NEW, but data in the old format may still need the old key',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'format',
+  },
+  unconfirmed: {
+    words: 'packed, without a recent receipt',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'service-need': {
+    words: 'a key service may need the material again',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'keep-material',
+    wait: 'service',
+  },
+  'no-escrow': {
+    words: 'on NEW, but without an exportable copy on the escrow device',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'escrow',
+  },
+  'opens-backup': {
+    words: 'opens a backup',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
+  'unknown-needs': {
+    words: 'may be needed: the migration or a record cannot be read',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'decision',
+  },
+  'only-here': {
+    words: 'only on OLD',
+    mayGo: false,
+    refutes: true,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'move',
+  },
+  hidden: {
+    words: 'hidden from this login',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'none',
+    wait: 'decision',
+  },
+  unreadable: {
+    words: 'could not be read',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'fail',
+    advice: 'move-or-leave',
+    wait: 'decision',
+  },
 } as const satisfies Readonly<Record<string, Properties>>;
 
 export type Finding = keyof typeof TABLE;
@@ -53,4 +286,4 @@ export const isCleared = ({
 }: {
   readonly finding: Finding;
   readonly decision?: Decision;
-}): boolean => FINDINGS[finding].mayGo === true || decision !== undefined;
+}): boolean => FINDINGS[finding].mayGo || decision !== undefined;

@@ -2,28 +2,23 @@
  * Says whether a private key could sign before its retirement. The state directory may have lost the run that switched
  * this use off, so the devices are asked for its traces too.
  */
-import { type BoundDevice, isKind } from '../../device/adapter.ts';
-import { type Locator, usesIn } from '../../keys/key-record.ts';
+import { isKind } from '../../device/adapter.ts';
+import { usesIn } from '../../keys/key-record.ts';
 import { onCode, readIfThere, refOn } from '../../proof/material.ts';
 import type { Ledger } from '../ledger.ts';
+import type { GoingKey } from './going.ts';
 import type { OldKey } from './old-key.ts';
+import type { Way } from './other-ways.ts';
 
-interface Traces {
-  /** The device of the successor, if the gate has seen the successor there. */
-  readonly holder: BoundDevice | undefined;
-  readonly successor: Locator;
-  readonly ledger: Ledger;
-}
-
-export async function hasEverSigned(old: OldKey, traces: Traces): Promise<boolean> {
+export async function hasEverSigned({ scene, old, way }: GoingKey): Promise<boolean> {
   if (old.uses.includes('sign')) return true;
-  return (await hasInheritedSigning(traces)) || (await hasVerifyingPublicKey(old, traces.ledger));
+  return (await hasInheritedSigning(way)) || (await hasVerifyingPublicKey(old, scene.ledger));
 }
 
 /** On a PKCS#11 device, a successor gets the uses of its old key. */
-async function hasInheritedSigning({ holder, successor }: Traces): Promise<boolean> {
-  if (holder === undefined || !isKind(holder.settings, 'pkcs11')) return false;
-  const record = await readIfThere(holder, refOn(holder, { ...successor, fingerprint: null }));
+async function hasInheritedSigning({ on, locator }: Way): Promise<boolean> {
+  if (on === undefined || locator === undefined || !isKind(on.bound.settings, 'pkcs11')) return false;
+  const record = await readIfThere(on.bound, refOn(on.bound, { ...locator, fingerprint: null }));
   return record?.attributes.sign === true;
 }
 

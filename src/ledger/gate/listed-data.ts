@@ -1,26 +1,57 @@
-/** Says which listed file cannot be read without a key that is about to go. */
+/** Finds for each listed file of a key that is about to go another key that reads the file. */
 
+import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
-import { canReadData, type KeyRecord, type Locator, usesIn } from '../../keys/key-record.ts';
+import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
 import { rollbacksOf } from '../way-back.ts';
-import type { Scene } from './dependents.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { OldKey } from './old-key.ts';
 import type { Copy } from './other-ways.ts';
 
+export interface FileScene {
+  readonly ledger: Ledger;
+  /** Maps roles to open devices. */
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  /** The devices on which the gate tries files that a later migration has converted again. */
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+}
+
 /** `reason` is the end of a sentence about the key. `file` is absent if a whole manifest is in doubt. */
-export interface FileNeed {
+interface FileNeed {
   readonly file?: string;
   readonly reason: string;
 }
+
+/** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */
+type Reading =
+  | { readonly reader: Locator }
+  | { readonly cause: 'deleted' | 'under-a-namesake' }
+  | { readonly reason: string };
+
+/** Counts the files that have a reader. Thousands of files have the same few keys. */
+class Readers {
+  count = 0;
+  readonly #keys = new Map<string, Locator>();
+
+  add(key: Locator): void {
+    this.count += 1;
+    this.#keys.set(locatorName(key), key);
+  }
+
+  get keys(): readonly Locator[] {
+    return [...this.#keys.values()];
+  }
+}
+
+export type FilesAnswer = Readers | FileNeed;
 
 /** A row whose key is on no device. It may be a mistyped name of any key. */
 type Stray = ListedFile & { readonly name: string };
@@ -28,7 +59,7 @@ type Stray = ListedFile & { readonly name: string };
 const OFF_THE_LIST = 'take it off the list and run migrate or reencrypt-data again';
 
 export class ListedData {
-  readonly #scene: Scene;
+  readonly #scene: FileScene;
   readonly #indexes: readonly DeviceIndex[];
   readonly #strays = new WeakMap<ManifestRows, Promise<readonly Stray[]>>();
   /** The ledger gets a new list of migrations when one of their files changes. */
@@ -36,58 +67,53 @@ export class ListedData {
   /** Maps a manifest to the paths that runs have last read in it, or to null if no run has read it. */
   readonly #seenPaths = new Map<string, ReadonlySet<string> | null>();
 
-  constructor(scene: Scene, indexes: readonly DeviceIndex[]) {
+  constructor(scene: FileScene, indexes: readonly DeviceIndex[]) {
     this.#scene = scene;
     this.#indexes = indexes;
   }
 
-  /** `copies` is asked only if a file depends on them. `isMoved`: the key has a copy or a receipt. */
-  async needOf(old: OldKey, isMoved: boolean, copies: () => AsyncIterable<Copy>): Promise<FileNeed | null> {
-    const { ledger, devices } = this.#scene;
+  /** `copies` is null if the key has neither a copy nor a receipt. It is read only as far as the files need it. */
+  async readersWithout(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<FilesAnswer> {
+    const { ledger } = this.#scene;
     const { locator } = old.record;
     const isReading = canReadData(locator.class, old.uses) && ledger.isCounted(locator);
     const manifests = isReading ? ledger.manifestsOf(locator.serial) : [];
-    const unreadable = manifests.find(({ problem }) => problem !== null);
-    if (unreadable !== undefined)
-      return {
-        reason: `the manifest may list files that need it, and has a mistake (${unreadable.problem}); correct it`,
-      };
-    const [known, rest] = [[] as Copy[], copies()[Symbol.asyncIterator]()];
-    const isReadByCopy = async (file: ListedFile): Promise<boolean> => {
-      for (let at = 0; ; at += 1) {
-        if (at === known.length) {
-          const next = await rest.next();
-          if (next.done) return false;
-          known.push(next.value);
-        }
-        const copy = known[at];
-        if (copy !== undefined && (await reads(copy, file))) return true;
-      }
-    };
+    for (const { problem } of manifests)
+      if (problem !== null)
+        return { reason: `the manifest may list files that need it, and has a mistake (${problem}); correct it` };
+
+    const findCopy = copies && copyFinder(copies);
+    const readers = new Readers();
     for (const file of await this.#filesOf(old.record)) {
-      if (isMoved && (await isReadByCopy(file))) {
-        // A copy also reads a result that a wrong row has damaged.
-        const question = { manifest: file.manifest, devices };
-        const correction = await requireFiles(ledger.files.adapter).whyListedOtherwise(file.path, question);
-        if (correction === null) continue;
-        return { file: file.path, reason: `${file.path} still needs it: ${correction}` };
+      const reading = await this.#readingOf(file, locator, findCopy);
+      if ('reason' in reading) {
+        const reason = `${file.path} still needs it: ${reading.reason}${otherListOf(file, manifests)}`;
+        return { file: file.path, reason };
       }
-      const reason = await whyNeeded(file, locator, this.#scene);
-      if (reason === null) continue;
-      const advice = `copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
-      const why =
-        isMoved && !ledger.isDataKey(file)
-          ? `no device with a copy can decrypt it with ${file.algorithm || 'its cipher'}; ${advice}`
-          : reason;
-      return { file: file.path, reason: `${file.path} still needs it: ${why}${otherListOf(file, manifests)}` };
+      if ('reader' in reading) readers.add(reading.reader);
     }
     for (const manifest of manifests)
       for (const stray of await this.#straysOf(manifest))
-        if (!isMoved || !(await isReadByCopy(stray)))
+        if ((await findCopy?.(stray)) === undefined)
           return {
             reason: `${stray.path} may need it: the manifest gives this file the key ${JSON.stringify(stray.name)}, which no device has; correct that row of ${manifest.path}`,
           };
-    return null;
+    return readers;
+  }
+
+  async #readingOf(file: ListedFile, key: Locator, findCopy: CopyFinder | null): Promise<Reading> {
+    const { ledger, devices } = this.#scene;
+    const copy = await findCopy?.(file);
+    if (copy !== undefined) {
+      // A copy also reads a result that a wrong row has damaged.
+      const question = { manifest: file.manifest, devices };
+      const correction = await requireFiles(ledger.files.adapter).whyListedOtherwise(file.path, question);
+      return correction === null ? { reader: copy.record.locator } : { reason: correction };
+    }
+    const reading = await readingWithout(file, key, this.#scene);
+    if (!('reason' in reading) || findCopy === null || ledger.isDataKey(file)) return reading;
+    const advice = `copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
+    return { reason: `no device with a copy can decrypt it with ${file.algorithm || 'its cipher'}; ${advice}` };
   }
 
   /** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
@@ -105,18 +131,22 @@ export class ListedData {
     return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
   }
 
-  /** Returns null unless runs have put listed files under this copy. Its source may not read their new format. */
-  async whyCopyIsNeeded(copy: Locator): Promise<string | null> {
+  /** Runs can have put listed files under a copy. Its source may not read their new format. */
+  async readersWithoutCopies(copies: readonly Locator[]): Promise<FilesAnswer> {
     const { files } = this.#scene.ledger;
-    for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
-      if ((await whyNeeded(file, copy, this.#scene)) === null) continue;
-      // Older runs than the last cut-over and its conversion may belong to an earlier migration.
-      const runs = files.writersOf([file.path]).slice(0, 2);
-      const undo =
-        runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
-      return `${file.path} is encrypted with the copy; ${undo}`;
-    }
-    return null;
+    const readers = new Readers();
+    for (const copy of copies)
+      for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
+        const reading = await readingWithout(file, copy, this.#scene);
+        if ('reader' in reading) readers.add(reading.reader);
+        if (!('reason' in reading)) continue;
+        // Older runs than the last cut-over and its conversion may belong to an earlier migration.
+        const runs = files.writersOf([file.path]).slice(0, 2);
+        const undo =
+          runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
+        return { file: file.path, reason: `${file.path} is encrypted with the copy; ${undo}` };
+      }
+    return readers;
   }
 
   /** Returns the files whose row or record names the key, or a key of which it is a copy. */
@@ -189,6 +219,22 @@ function otherListOf({ manifest }: ListedFile, current: readonly ManifestRows[])
   return ` (it is listed in ${manifest})`;
 }
 
+type CopyFinder = (file: ListedFile) => Promise<Copy | undefined>;
+
+/** Each further copy costs device calls, so those that are known already are tried first. */
+function copyFinder(copies: AsyncIterable<Copy>): CopyFinder {
+  const known: Copy[] = [];
+  const rest = copies[Symbol.asyncIterator]();
+  return async (file) => {
+    for (const copy of known) if (await reads(copy, file)) return copy;
+    for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
+      known.push(next.value);
+      if (await reads(next.value, file)) return next.value;
+    }
+    return undefined;
+  };
+}
+
 /** The largest part of a file that is no ciphertext: the tag of GCM. */
 const TAG_BYTES = 16;
 
@@ -200,14 +246,20 @@ async function reads({ holder, record }: Copy, { path, algorithm }: ListedFile):
   const { ciphers, unwrap } = holder.description.capabilities;
   if (ciphers === undefined || usesIn(record.attributes, ['decrypt', 'unwrap']).length === 0) return false;
   // A CMS message names its algorithm itself, and so does a ciphertext of Vault.
-  if (algorithm === '') return !orNull(() => readRegularFile(path, 16).toString('latin1').startsWith('vault:v'));
+  if (algorithm === '') return !(await mayBeOfVault(path));
   const limit = Object.hasOwn(ciphers, algorithm) ? ciphers[algorithm as keyof typeof ciphers] : undefined;
   if (limit === undefined) return unwrap.includes(algorithm) || UNLISTED.includes(algorithm);
   return limit === null || Number((await statIfThere(path))?.size ?? 0) - TAG_BYTES <= limit;
 }
 
+async function mayBeOfVault(path: string): Promise<boolean> {
+  if ((await statIfThere(path)) === null) return false;
+  const head = orNull(() => readRegularFile(path, 16));
+  return head === null || head.toString('latin1').startsWith('vault:v');
+}
+
 /** Says how a file gets its new key. */
-function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<Scene, 'ledger' | 'devices'>): string {
+function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<FileScene, 'ledger' | 'devices'>): string {
   const migrating = 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
   if (ledger.isDataKey(file)) return migrating;
   const old = [...devices.values()].find(({ description }) => description.serial === key.serial);
@@ -222,54 +274,68 @@ function adviceForResult({ manifest }: ListedFile, { serial }: Locator, ledger: 
   return `convert it again, with the manifest that its cut-over has written (${manifest}.new)`;
 }
 
-/** Returns null if another key, which is on its device now, can read the file. */
-async function whyNeeded(file: ListedFile, key: Locator, scene: Scene): Promise<string | null> {
+/** Looks in the record of the file for another key than `key`, and tries that key on its device. */
+async function readingWithout(file: ListedFile, key: Locator, scene: FileScene): Promise<Reading> {
   const { ledger, readers = [] } = scene;
   const devices = new Map([...readers, ...scene.devices]);
   const { path, manifest } = file;
   const adapter = requireFiles(ledger.files.adapter);
   const { state, record } = await adapter.stateOf(path);
   const advice = adviceFor(file, key, { ledger, devices });
-  if (record === null) return `it has not been re-encrypted; ${advice}`;
+  if (record === null) return { reason: `it has not been re-encrypted; ${advice}` };
   if (await adapter.isResultKey(path, record, key, devices)) {
     // `NAME.original` is no other way, because applications read only the file that is in place.
     if (!(await adapter.isOriginalInPlace(path, record)))
-      return `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice}`;
-    if (await adapter.readsOriginal(path, record, devices)) return null;
-    return 'its result is encrypted with this key, and no open device reads the old file; cut over, or roll back the run that wrote the result';
+      return { reason: `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice}` };
+    if (await adapter.readsOriginal(path, record, devices)) return { reader: record.original.key };
+    return {
+      reason:
+        'its result is encrypted with this key, and no open device reads the old file; cut over, or roll back the run that wrote the result',
+    };
   }
   // Another key has the name of the lost new key, and the unchanged result cannot need it.
-  if (state !== 'none' && hasRecordedName(record.result, key)) return null;
+  if (state !== 'none' && hasRecordedName(record.result, key)) return { cause: 'under-a-namesake' };
   const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key });
-  if (correction !== null) return correction;
-  if (isFormerKey(record, key)) return await whyFormerKeyIsNeeded(file, record, { ledger, devices });
-  if (state === 'ready') return 'its result is not in its place yet; run commit-data first';
-  if (state === 'committed') {
-    const why = await adapter.whyUnreadable(path, devices);
-    const commit = ledger.files.writersOf([path]).slice(0, 1);
-    if (why === null || commit.length === 0) return why;
-    return `${why}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}`;
-  }
-  return await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
+  if (correction !== null) return { reason: correction };
+  if (isFormerKey(record, key)) return await readingAfterLaterMigration(file, record, { ledger, devices });
+  if (state === 'ready') return { reason: 'its result is not in its place yet; run commit-data first' };
+  if (state === 'committed') return await readingOfResult(file, record, { ledger, devices });
+  const reason = await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
+  if (reason !== null) return { reason };
+  return (await statIfThere(path)) === null ? { cause: 'deleted' } : { reader: record.result.key };
+}
+
+async function readingOfResult(
+  { path }: ListedFile,
+  record: ReencryptionRecord,
+  { ledger, devices }: FileScene,
+): Promise<Reading> {
+  const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices);
+  if (reason === null) return { reader: record.result.key };
+  const commit = ledger.files.writersOf([path]).slice(0, 1);
+  if (commit.length === 0) return { reason };
+  return { reason: `${reason}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}` };
 }
 
 /** A later migration has taken over the file, so one of the keys of that migration must read it. */
-async function whyFormerKeyIsNeeded(
-  { path, manifest }: ListedFile,
+async function readingAfterLaterMigration(
+  file: ListedFile,
   record: ReencryptionRecord,
-  { ledger, devices }: Scene,
-): Promise<string | null> {
-  const adapter = requireFiles(ledger.files.adapter);
-  const isRead = (await adapter.isOriginalInPlace(path, record))
-    ? await adapter.readsOriginal(path, record, devices)
-    : await isReadByNewKey({ path, manifest }, { ledger, devices });
-  if (isRead) return null;
-  return `a later migration has converted it again, and no open device reads it; add the new device of that migration to the devices file, or run the check of that migration for the reason`;
+  scene: FileScene,
+): Promise<Reading> {
+  const adapter = requireFiles(scene.ledger.files.adapter);
+  if (await adapter.isOriginalInPlace(file.path, record)) {
+    if (await adapter.readsOriginal(file.path, record, scene.devices)) return { reader: record.original.key };
+  } else if (await isReadByNewKey(file, scene)) return { reader: record.result.key };
+  return {
+    reason:
+      'a later migration has converted it again, and no open device reads it; add the new device of that migration to the devices file, or run the check of that migration for the reason',
+  };
 }
 
 async function isReadByNewKey(
   { path, manifest }: Pick<ListedFile, 'path' | 'manifest'>,
-  { ledger, devices }: Scene,
+  { ledger, devices }: FileScene,
 ): Promise<boolean> {
   const adapter = requireFiles(ledger.files.adapter);
   if ((await adapter.whyUnreadable(path, devices)) === null) return true;

@@ -15,12 +15,32 @@ import { FINDINGS, type Finding } from './findings.ts';
 import { lostUsers } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
 import { isRotatedAway, rotationOn } from './rotated-successor.ts';
-import { lacking, weaknessOf } from './weakness.ts';
+import { lacking, waivedLosses, weaknessOf } from './weakness.ts';
+
+/** Says how the gate knows that a key is the copy or successor. Only `seen` needs no record. */
+export type Basis =
+  | 'seen'
+  | 'recorded-comparison'
+  | 'check-value'
+  | 'import-comparison'
+  | 'weak-verification'
+  | 'recorded-successor'
+  | 'receipt'
+  | 'left-to-run';
 
 export interface Way {
   readonly finding: Finding;
   /** The end of a sentence about the old key. */
   readonly reason: string;
+  /** Set if the key has a copy, a receipt or a successor that works, whatever uses or restrictions it lacks. */
+  readonly basis?: Basis;
+  readonly isSuccessor?: true;
+  /** The name of that copy or successor. */
+  readonly locator?: Locator;
+  /** The uses, users and restrictions that it lacks with consent. */
+  readonly waived?: readonly string[];
+  /** True if several copies have the uses of the old key between them. */
+  readonly isShared?: true;
   /** The device on which the copy, the successor or the receipt is. */
   readonly on?: DeviceIndex;
   /** The copy, if it is usable and has the same material. Its fingerprint is the one that was compared. */
@@ -36,6 +56,16 @@ export interface Way {
   /** The copy or successor, if `lost` names users with whom it is not shared. */
   readonly unshared?: Locator | undefined;
 }
+
+/** True if the material of the key is somewhere else, whatever else is wrong there. */
+export const hasCopy = ({ basis, isSuccessor }: Way): boolean => basis !== undefined && isSuccessor !== true;
+
+/** True if that copy has all uses, and is not in a key service. */
+export const hasCopyOnHsm = (way: Way): boolean => hasCopy(way) && way.isService !== true && way.finding !== 'lost-use';
+
+/** AWS KMS gives no material out, so a key that it shares with another device was imported. */
+export const isImportedCopy = ({ on, record }: Way): boolean =>
+  on !== undefined && isKind(on.bound.settings, 'kms') && record?.attributes.local === false;
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -85,8 +115,8 @@ async function* waysTo(search: WaySearch): AsyncIterable<Way> {
   const { old, others } = search;
   for (const index of others)
     for await (const way of waysOn(index, search)) {
-      const isGood = FINDINGS[way.finding].mayGo === true || way.record !== undefined || way.lost !== undefined;
-      if (isGood && isPretence(old.bound, index.bound)) yield { finding: 'simulated', reason: pretenceOf(index.bound) };
+      if (way.basis !== undefined && isPretence(old.bound, index.bound))
+        yield { finding: 'simulated', reason: pretenceOf(index.bound) };
       else yield { ...way, on: index };
     }
 }
@@ -112,7 +142,8 @@ export async function findWay(search: WaySearch): Promise<Way> {
   }
   const good = ways.filter(({ finding }) => FINDINGS[finding].mayGo);
   const names = others.map(({ bound }) => bound.settings.name).join(' or ');
-  const none = others.length === 0 ? 'keyferry sees no other device' : `no key on ${names} has its material`;
+  const none =
+    others.length === 0 ? 'keyferry sees no other device that keeps its keys' : `no key on ${names} has its material`;
   return (
     good.find(({ finding, isService }) => finding !== 'replaced' && isService !== true) ??
     good[0] ??
@@ -128,7 +159,13 @@ function together(earlier: Way | undefined, next: Way): Way {
   const names = [...new Set([main, other].map(({ on }) => on?.bound.settings.name))].join(' and ');
   if (lost.length > 0) return { ...main, lost, reason: `each of its copies on ${names} ${lacking(lost)}` };
   const finding = main.copy === undefined || other.copy === undefined ? 'accepted' : 'same';
-  return { ...main, finding, lost: undefined, reason: `its copies on ${names} have all its uses between them` };
+  return {
+    ...main,
+    finding,
+    lost: undefined,
+    isShared: true,
+    reason: `its copies on ${names} have all its uses between them`,
+  };
 }
 
 export const isPretence = (old: BoundDevice, other: BoundDevice): boolean =>
@@ -205,23 +242,28 @@ async function judgeCandidate(
     restrictions: old.record.restrictions,
     lostUsers: await usersWithout(search, holder, key),
   };
-  const weakness = weaknessOf(copy, expected, [...(known?.by.differs ?? []), ...allowedLosses]);
+  const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
+  const weakness = weaknessOf(copy, expected, allowed);
   const way = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
-  const seen = FINDINGS[way.finding].mayGo ? { ...way, isService: known?.kind === 'service-copy', record: copy } : null;
-  if (weakness === null) return seen ?? way;
-  const reason = `its copy on ${name} ${weakness.reason}`;
+  const { basis } = way;
+  const found = { locator: copy.locator, record: copy, waived: waivedLosses(copy, expected, allowed) };
+  const seen = { ...way, ...found, isService: known?.kind === 'service-copy' };
+  if (weakness === null) return basis === undefined ? way : seen;
+  const weak = { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
   if (weakness.lost === undefined)
-    return { ...weakness, reason, record: copy.unusableState ? undefined : seen?.record };
+    return basis === undefined || copy.unusableState ? weak : { ...weak, ...found, basis };
   // If nothing proves that this key is the copy, consent to its lost uses would not help, so the losses are not
   // reported.
-  if (seen === null) return way;
-  return { ...seen, ...weakness, reason, ...(expected.lostUsers.length > 0 && { unshared: key.locator }) };
+  if (basis === undefined) return way;
+  return { ...seen, ...weak, unshared: lacksUser(expected.lostUsers, allowed) ? key.locator : undefined };
 }
 
 async function usersWithout(search: WaySearch, holder: BoundDevice, key: KeyRef): Promise<readonly string[]> {
-  const lost = search.ignoresUsers ? [] : await lostUsers(search.old, holder, key);
-  return lost.filter((name) => !search.allowedLosses?.includes(name));
+  return search.ignoresUsers ? [] : await lostUsers(search.old, holder, key);
 }
+
+const lacksUser = (users: readonly string[], allowed: readonly string[]): boolean =>
+  users.some((name) => !allowed.includes(name));
 
 interface Candidate {
   /** The name of its device. */
@@ -234,8 +276,10 @@ interface Candidate {
 
 /** Says what proves that the candidate has the material of the old key. */
 async function sameness(old: OldKey, { name, key, match, known }: Candidate): Promise<Way> {
-  if (match !== null)
-    return { finding: 'same', reason: `the same key is on ${name}`, copy: key.locator, salt: key.salt };
+  if (match !== null) {
+    const basis = basisOf(old, match);
+    return { finding: 'same', reason: `the same key is on ${name}`, basis, copy: key.locator, salt: key.salt };
+  }
   const wasSource = known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
   if (wasSource === false)
     return { finding: 'other-key', reason: `it has other material than the key that was copied to ${name}` };
@@ -246,11 +290,22 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
     return {
       finding: 'same',
       reason: `${run} compared it with the key on ${name}, which still exists`,
+      basis: 'import-comparison',
       copy: key.locator,
     };
   if (wasSource !== undefined && known?.by.isWeak)
-    return { finding: 'accepted', reason: `it cannot be compared, and ${run} accepted that` };
+    return {
+      finding: 'accepted',
+      reason: `it cannot be compared, and ${run} accepted that`,
+      basis: 'weak-verification',
+    };
   return { finding: 'not-comparable', reason: `nothing can compare it with the key with its name on ${name}` };
+}
+
+function basisOf(old: OldKey, { method, material }: Proof): Basis {
+  if (method === 'kcv') return 'check-value';
+  const isChallenge = method.startsWith('cross-');
+  return isChallenge || (material !== undefined && old.hasComputed(material)) ? 'seen' : 'recorded-comparison';
 }
 
 /** Returns null if the successor is on its device with the material that its run has recorded. */
@@ -296,10 +351,13 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const uses = (isFixed ? old.uses : writing).filter((use) => !idleUses(old.record).includes(use));
   const quorum = search.ignoresUsers ? undefined : old.record.restrictions?.quorum;
   const expected = { uses, lostUsers: users, restrictions: quorum === undefined ? {} : { quorum } };
-  const lack = weaknessOf(successor, expected, [...known.by.differs, ...(search.allowedLosses ?? [])]);
-  const unshared = users.length > 0 ? key.locator : undefined;
-  if (lack !== null) return { ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
-  return { finding: 'replaced', reason: `its successor is on ${name}` };
+  const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
+  const lack = weaknessOf(successor, expected, allowed);
+  const found = { basis: 'recorded-successor', isSuccessor: true, locator: known.locator } as const;
+  const unshared = lacksUser(users, allowed) ? key.locator : undefined;
+  if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
+  const waived = waivedLosses(successor, expected, allowed);
+  return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, waived };
 }
 
 async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch): Promise<Way | null> {
@@ -321,7 +379,7 @@ async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch
       reason: `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
     };
   if (confirmedSince === undefined || Math.max(askedAt, packing?.at ?? 0) >= confirmedSince)
-    return { finding: 'confirmed', reason: `${settings.name} has a receipt for it` };
+    return { finding: 'confirmed', reason: `${settings.name} has a receipt for it`, basis: 'receipt' };
   const day = new Date(confirmedSince).toISOString().slice(0, 10);
   return {
     finding: 'unconfirmed',

@@ -5,8 +5,7 @@
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { Locator } from '../../keys/key-record.ts';
-import type { Ledger } from '../ledger.ts';
-import type { DeviceIndex } from './device-index.ts';
+import type { Scene } from './scene.ts';
 
 export interface NameQuestion {
   readonly old: Locator;
@@ -16,20 +15,17 @@ export interface NameQuestion {
   readonly hasArrived: boolean;
 }
 
-interface Devices {
-  readonly from: DeviceIndex;
-  readonly to: DeviceIndex;
-  readonly ledger: Ledger;
-  /** In hex. */
-  readonly salt: string;
-}
+export const canShareName = ({ settings }: BoundDevice, { label, id }: Locator): boolean =>
+  isKind(settings, 'pkcs11') && (label !== '' || id !== '');
 
 /** True if the new device has a key with this name that is not known to come from the old key or its namesakes. */
 export async function hasForeignNamesake(
   { old, name, hasArrived }: NameQuestion,
-  { from, to, ledger, salt }: Devices,
+  { indexes, ledger, options: { salt } }: Scene,
 ): Promise<boolean> {
-  if (!isKind(to.bound.settings, 'pkcs11') || (name.label === '' && name.id === '')) return false;
+  const [from, to] = [indexes.get(old.serial), indexes.get(name.serial)];
+  if (from === undefined || to === undefined) return false;
+  if (!canShareName(to.bound, name)) return false;
   if (hasArrived && !(await to.isRepeated(name))) return false;
   const knows = ({ description }: BoundDevice) => description.capabilities.fingerprints;
   const methods = FINGERPRINT_METHODS.filter(

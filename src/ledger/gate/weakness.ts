@@ -31,24 +31,34 @@ export function lacking(lost: readonly string[]): string {
   return parts.filter(Boolean).join(', and ');
 }
 
+function lackedUses(copy: KeyRecord, { uses, lostUsers = [] }: Expected): readonly string[] {
+  return [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
+}
+
+/** Two values that cannot be read are not known to be equal. */
+function lackedRestrictions(copy: KeyRecord, { restrictions = {} }: Expected): ReturnType<typeof namesOf> {
+  return namesOf(restrictions).filter(
+    (each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each],
+  );
+}
+
+/** Returns the names in `allowed` that the copy really lacks. */
+export function waivedLosses(copy: KeyRecord, expected: Expected, allowed: readonly string[]): readonly string[] {
+  return [...lackedUses(copy, expected), ...lackedRestrictions(copy, expected)].filter((name) =>
+    allowed.includes(name),
+  );
+}
+
 /**
  * `allowed` lists the uses and restrictions that the copy may lack. If the device of the copy does not report a use,
  * that use counts as lost.
  */
-export function weaknessOf(
-  copy: KeyRecord,
-  { uses, restrictions = {}, lostUsers = [] }: Expected,
-  allowed: readonly string[],
-): Weakness | null {
+export function weaknessOf(copy: KeyRecord, expected: Expected, allowed: readonly string[]): Weakness | null {
   if (copy.unusableState !== undefined)
     return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
-  const lacked = [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
-  const lost = lacked.filter((name) => !allowed.includes(name));
-  // Two values that cannot be read are not known to be equal.
-  const dropped = namesOf(restrictions).filter(
-    (each) =>
-      (restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each]) && !allowed.includes(each),
-  );
+  const { restrictions = {} } = expected;
+  const lost = lackedUses(copy, expected).filter((name) => !allowed.includes(name));
+  const dropped = lackedRestrictions(copy, expected).filter((name) => !allowed.includes(name));
   if (lost.length > 0)
     return { finding: 'lost-use', reason: lacking(lost), lost: dropped.length === 0 ? lost : undefined };
   if (dropped.length === 0) return null;

@@ -13,7 +13,7 @@ import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import { canReadData, type KeyRecord } from '../../keys/key-record.ts';
+import type { KeyRecord } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
@@ -21,9 +21,9 @@ import { viewOf } from '../../ledger/entry.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
-import { Gate, type Verdict } from '../../ledger/gate/gate.ts';
+import { Gate } from '../../ledger/gate/gate.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
-import { statementOfTrust } from '../../ledger/gate/trust.ts';
+import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { objectName } from '../../ledger/record-facts.ts';
@@ -51,6 +51,8 @@ export interface CheckOptions {
   /** The state directory, which remembers the content that each decision is about. */
   readonly home: string;
   readonly consent?: Consent;
+  /** The label or id of the objects whose needs and proofs are kept. */
+  readonly explain?: string | undefined;
   /** `total` is null while the keys are read. */
   readonly onProgress: (count: number, total: number | null) => void;
   readonly clock?: CallClock;
@@ -61,6 +63,8 @@ export type CheckedObject = ListedObject & { readonly result: CheckResult };
 export interface CheckedDevice {
   readonly head: RecordHead;
   readonly objects: readonly CheckedObject[];
+  /** Maps each object that `explain` names to the answers of the gate. Only a key that could be read has answers. */
+  readonly explained: ReadonlyMap<CheckedObject, Answers | undefined>;
 }
 
 /** Rejects if a device cannot be used. A single key that cannot be read gets the finding `unreadable`. */
@@ -92,10 +96,15 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
   const destroyed = ledger.destroyedPairs(serial);
   const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
+  if (options.explain !== undefined) {
+    const { namedObjects } = await import('./named-objects.ts');
+    check.named = namedObjects(options.explain, { device: old.settings.name, keys, all, lone });
+  }
   const objects: CheckedObject[] = [];
   const judge = async (record: KeyRecord): Promise<CheckedObject> => {
     const own = (record.class === 'private' && certificates.get(record.id)) || [];
-    return { key: viewOf(record), isCertified: own.length > 0, result: await check.judgeKey(record, own) };
+    const result = await check.judgeKey(record, own);
+    return check.keepIfNamed(record, { key: viewOf(record), isCertified: own.length > 0, result });
   };
   const total = keys.length;
   for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))
@@ -111,7 +120,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     onProgress(objects.push(object), total + lone.length);
   const isComplete = isWholeList(listed);
   const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
-  const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor === true;
+  const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor;
   if (!isKind(old.settings, 'pkcs11') && objects.some(isReplaced))
     notes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
@@ -130,7 +139,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     description.trust === 'simulated' ? [settings.name] : [],
   );
   const devices = { device: named(old), others: others.map(named), simulated };
-  return { head: { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes }, objects };
+  const head = { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes } as const;
+  return { head, objects, explained: check.explained };
 }
 
 /** Takes each value out of the list, so that its memory is free as soon as it has been used. */
@@ -190,6 +200,10 @@ const contentOf = ({ kind, id, label, digest }: OtherObject): string =>
 class Check {
   /** The names of the replaced signing keys that need no statement, because their verifiers trust a CA. */
   readonly recertified: string[] = [];
+  /** The keys and other objects to explain. */
+  named: ReadonlySet<object> = new Set();
+  readonly explained = new Map<CheckedObject, Answers | undefined>();
+  readonly #answers = new Map<object, Answers>();
   readonly #options: CheckOptions;
   readonly #salt: string;
   readonly #clock: CallClock;
@@ -271,52 +285,47 @@ class Check {
     // With its salt, the digest of a data object would let people guess a short secret.
     const other = isPublicObject(object) ? object : { ...object, digest: null };
     const contents = () => contentsOfObject(listed, this.#decisions.salt);
-    return { other, result: await this.#decided(result, { object, earlier, contents }) };
+    return this.keepIfNamed(listed, { other, result: await this.#decided(result, { object, earlier, contents }) });
+  }
+
+  keepIfNamed(listed: object, checked: CheckedObject): CheckedObject {
+    if (this.named.has(listed)) this.explained.set(checked, this.#answers.get(listed));
+    return checked;
   }
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
-    const { old, consent, ledger } = this.#options;
-    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
-    const verdict = await withRetry(this.#clock, () => this.#gate.judgeKey(question));
-    const shared = await withRetry(this.#clock, () => this.#sharedName(record, verdict));
-    if (shared !== null) return shared;
-    const { finding, reason, copy, salt, file, lost, unshared, trust, statement } = verdict;
-    const kept = copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
-    if (trust?.state === 'met' && trust.proof === 'certificate') this.recertified.push(nameOfKey(record));
-    const trustStatement = statementOfTrust(trust);
-    const found = trustStatement === undefined ? kept && { copy: kept } : { trustStatement };
-    if (finding === 'replaced' && canReadData(record.class, viewOf(record).uses)) {
-      const text = consent?.statement ?? ledger.statementOf(record);
-      if (text !== null) return { finding, reason: onlyCopy(reason), lost, unshared, ...found, statement: text };
-    }
-    if (statement !== undefined) return { finding, reason: onlyCopy(reason), statement, ...found };
-    const needsSecondCopy = finding === 'service-need' || finding === 'other-format';
-    if (!needsSecondCopy || copy === undefined || this.#options.spares.length === 0)
-      return { finding, reason: onlyCopy(reason), lost, unshared, ...found, ...(file === undefined ? {} : { file }) };
-    const spare = await withRetry(this.#clock, () => this.#gateWithSpares.judgeKey(question));
-    return {
-      ...(spare.finding === 'same' || spare.finding === 'lost-use'
-        ? { finding: spare.finding, reason: spare.reason, lost: spare.lost }
-        : { finding, reason }),
-      ...found,
-    };
+    const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
+    const { finding, lost, unshared, file, answers, isBlocked } = verdict;
+    if (this.named.has(record)) this.#answers.set(record, answers);
+    const reason = onlyCopy(verdict.reason);
+    if (finding === 'shared-name') return { finding, reason };
+    const copy = this.#keptCopy(verdict);
+    const result = { finding, reason, lost, unshared, ...(copy && { copy }) };
+    if (isBlocked) return file === undefined ? result : { ...result, file };
+    const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
+    if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(nameOfKey(record));
+    return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
   }
 
-  /** Returns null unless the key could go, but applications cannot tell its copy or successor from another key. */
-  async #sharedName(record: KeyRecord, { finding, on, record: copy }: Verdict): Promise<CheckResult | null> {
-    if (!FINDINGS[finding].mayGo || on === undefined) return null;
-    const { settings, description } = on.bound;
-    const arrival = this.#options.ledger
-      .find(record)
-      ?.arrivals.find(({ locator }) => locator.serial === description.serial);
-    const name = (copy ?? arrival)?.locator;
-    if (name === undefined || !(await this.#gate.hasForeignNamesake({ old: record.locator, name, hasArrived: true })))
-      return null;
-    const reason =
-      `another key on ${settings.name} has the same label and id, so applications may get the wrong one; ` +
-      'rename one of them with the tool of the device, or roll back the run that has moved one, and give that key a new-label and a new-id in a list of keys';
-    return { finding: 'shared-name', reason };
+  #verdictOf(gate: Gate, record: KeyRecord): Promise<Verdict> {
+    const { old, consent } = this.#options;
+    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
+    return withRetry(this.#clock, () => (this.named.has(record) ? gate.explain(question) : gate.judge(question)));
+  }
+
+  /** Asks again with the spare devices, if the key has arrived and lacks only a second copy. */
+  async #withSpares(record: KeyRecord, verdict: Verdict): Promise<Verdict> {
+    const { finding, copy, salt } = verdict;
+    const needsSecondCopy = finding === 'service-need' || finding === 'other-format';
+    if (!needsSecondCopy || copy === undefined || this.#options.spares.length === 0) return verdict;
+    const spare = await this.#verdictOf(this.#gateWithSpares, record);
+    if (spare.finding !== 'same' && spare.finding !== 'lost-use') return verdict;
+    return { ...spare, copy, salt, unshared: undefined };
+  }
+
+  #keptCopy({ copy, salt }: Verdict): CheckResult['copy'] {
+    return copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
   }
 
   /** A row is bound also to an object that needs no decision now, because the object may need one after a change. */

@@ -8,9 +8,11 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM, type Entry } from '../../journal/entry.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
-import type { Gate, Verdict } from '../../ledger/gate/gate.ts';
+import { FINDINGS } from '../../ledger/gate/findings.ts';
+import type { Gate } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
-import { statementOfTrust } from '../../ledger/gate/trust.ts';
+import type { Question } from '../../ledger/gate/questions.ts';
+import { statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import { whyWithdrawn } from '../../ledger/gate/withdrawn.ts';
 import { consentIn, statementIn, witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
@@ -55,7 +57,7 @@ export async function passGate(
   const loss = lossOf(step, run.playbook);
   const item = planned?.source.kind === 'key' ? planned.source.record : null;
   if (loss === null) {
-    const reason = item && (await run.gate.judgeSuccessor(item));
+    const reason = item && (await run.gate.whyNoNewSuccessor(item));
     return item === null || reason === null ? {} : refuse(item.label, reason);
   }
   const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
@@ -72,12 +74,12 @@ export async function passGate(
     const question = {
       ...questionOf(step, run.playbook, context.values),
       // The gate reads the inputs of a migration's file as they are now.
-      ...(isRetiring && { ...consentIn(typedInputs(run.plan)), isDataChecked: isItem }),
+      ...(isRetiring && { ...consentIn(typedInputs(run.plan)), isRetired: isItem }),
     };
     // If the plan has shown the operator a copy or successor of the key, that key must still have one now.
     const isClaimed = isItem && (question.isClaimed || planned?.gate === 'proven');
     const fresh = isItem ? freshArrival(run, context) : undefined;
-    const verdict = await run.gate.judgeKey({ ...question, record, loss, isClaimed, fresh });
+    const verdict = await run.gate.judge({ ...question, record, loss, isClaimed, fresh });
     if (isRetiring && verdict.isBlocked && isAboutLists(verdict)) return { withdrawn: verdict.reason };
     if (isItem && loss === 'key' && hasOtherTrust(planned, verdict))
       return { withdrawn: 'its statement about trust has changed since this run was planned' };
@@ -110,18 +112,17 @@ export async function passNamesake(
 }
 
 /** The approvers have read the statement of the plan. Plans of earlier releases have none. */
-function hasOtherTrust(planned: PlanItem | null, { trust }: Verdict): boolean {
-  const statement = statementOfTrust(trust);
+function hasOtherTrust(planned: PlanItem | null, { answers }: Verdict): boolean {
+  const statement = statementBehind(answers.trust);
   return planned?.trust !== undefined && statement !== undefined && statement !== planned.trust;
 }
 
 const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['inputs'] =>
   Object.fromEntries(Object.entries(inputs).filter(([name]) => names.includes(name)));
 
-/** Other refusals show that something has happened to a device, so the item fails. */
+/** People can also have taken back their consent to lost uses. */
 const isAboutLists = ({ finding, lost }: Verdict): boolean =>
-  lost !== undefined ||
-  ['open-data', 'open-trust', 'other-format', 'unread-data', 'unknown-needs', 'no-escrow'].includes(finding);
+  lost !== undefined || FINDINGS[finding].inRetire === 'skip';
 
 function whyNoLongerChosen(run: GatedRun, { planned }: SequenceContext, loss: string): string | null {
   if (planned?.source.kind !== 'key') return null;
@@ -217,18 +218,26 @@ export async function whyResultsStay(
     if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
     const path = run.moved?.today(source.path) ?? source.path;
     const digest = results.map(({ outputs }) => outputs.digest).findLast((value) => typeof value === 'string');
-    return await withRetry(run.clock, () => run.gate.judgeFile({ path, digest }));
+    return await refusalOf(run, { loss: 'file', path, digest });
   }
   const copy =
     results.find(({ step }) => ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? '')) ??
     (isRollback ? results.find((result) => holdsImportedMaterial(result, run)) : undefined);
   if (copy === undefined) return null;
-  const needsUses = isRollback && !facts.has('encryption-off') && !facts.has('decryption-off');
-  const copies = isRollback ? createdKeys(results, source.record) : [];
-  const question = { device: sourceRole(run.playbook), planned: source.record, needsUses, copies };
   const { role } = copy.step.spec;
   const opener = role?.kind === 'unwrap' ? previewArguments(copy.step, context.values)[role.unwrappingKey] : undefined;
-  return await withRetry(run.clock, () =>
-    run.gate.judgeCopy({ ...question, opener: isKeyRef(opener) ? opener : undefined }),
-  );
+  return await refusalOf(run, {
+    loss: 'copy',
+    isRollback,
+    device: sourceRole(run.playbook),
+    planned: source.record,
+    switchesOn: facts.has('encryption-off') || facts.has('decryption-off'),
+    copies: createdKeys(results, source.record),
+    opener: isKeyRef(opener) ? opener : undefined,
+  });
+}
+
+async function refusalOf({ clock, gate }: GatedRun, question: Question): Promise<string | null> {
+  const { isBlocked, reason } = await withRetry(clock, () => gate.judge(question));
+  return isBlocked ? reason : null;
 }

@@ -1,0 +1,158 @@
+/** Reads the object of a question and looks for its substitute, so that all needs speak about the same things. */
+import { type KeyRecord, type Locator, labelHex } from '../../keys/key-record.ts';
+import { materialOf, readIfThere, refOn } from '../../proof/material.ts';
+import type { Decision } from '../entry.ts';
+import type { DeviceIndex } from './device-index.ts';
+import { FINDINGS } from './findings.ts';
+import { OldKey } from './old-key.ts';
+import { findWay, isImportedCopy, isPretence, pretenceOf, type Way, type WaySearch } from './other-ways.ts';
+import {
+  type CopyKind,
+  type CopyQuestion,
+  type FileKind,
+  type FileQuestion,
+  type KeyKind,
+  type KeyQuestion,
+  kindOfKeyQuestion,
+  type Question,
+} from './questions.ts';
+import type { Scene } from './scene.ts';
+import { DAY_MS } from './waiting-time.ts';
+import { WhatStays } from './what-stays.ts';
+
+/** An older receipt does not prove that the other site still has the key. */
+const RECEIPT_DAYS = 30;
+
+interface Surroundings {
+  readonly scene: Scene;
+  readonly stays: WhatStays;
+}
+
+/** A key that is about to be destroyed or to lose a use. */
+export interface GoingKey extends Surroundings {
+  readonly what: 'key';
+  readonly kind: KeyKind;
+  readonly question: KeyQuestion;
+  readonly own: DeviceIndex;
+  /** For a later version of a replaced key, this is the oldest version. */
+  readonly old: OldKey;
+  readonly search: WaySearch;
+  /** The best copy, successor or receipt among what stays, or the reason why there is none. */
+  readonly way: Way;
+  /** Set if a person has left the key behind, and thereby accepts a substitute that is weak or cannot be compared. */
+  readonly decision: Decision | undefined;
+}
+
+export interface GoingCopy extends Surroundings {
+  readonly what: 'copy';
+  readonly kind: CopyKind;
+  readonly question: CopyQuestion;
+  /** The source key as it is now, or null if it no longer exists. */
+  readonly source: KeyRecord | null;
+}
+
+export interface GoingFile extends Surroundings {
+  readonly what: 'file';
+  readonly kind: FileKind;
+  readonly question: FileQuestion;
+}
+
+export type Going = GoingKey | GoingCopy | GoingFile;
+
+export async function readGoing(scene: Scene, question: Question): Promise<Going> {
+  if (question.loss === 'file')
+    return { what: 'file', kind: 'file-rollback', question, scene, stays: new WhatStays(scene, []) };
+  if (question.loss === 'copy') return await readCopy(scene, question);
+  return await readKey(scene, question);
+}
+
+async function readCopy(scene: Scene, question: CopyQuestion): Promise<GoingCopy> {
+  const { device, planned, isRollback } = question;
+  const { bound } = scene.indexOf(device);
+  const key = refOn(bound, planned.locator, materialOf(planned.locator, scene.options.salt));
+  const source = await readIfThere(bound, key, planned.kcv !== null);
+  const kind = isRollback ? 'rollback' : 'clean-up';
+  return { what: 'copy', kind, question, scene, stays: new WhatStays(scene, []), source };
+}
+
+async function readKey(scene: Scene, question: KeyQuestion): Promise<GoingKey> {
+  const { ledger, options } = scene;
+  const kind = kindOfKeyQuestion(question);
+  const own = scene.indexOf(question.device);
+  const stays = new WhatStays(scene, [question.device, ...(question.laterLosses ?? [])]);
+  const record = (await replacedOldest(scene, question.record, own)) ?? question.record;
+  const old = new OldKey(own.bound, record, ledger.find(record), options.salt);
+  const writtenLosses = ledger.choicesOf(record.locator.serial).flatMap(({ allowedLosses = [] }) => allowedLosses);
+  const search: WaySearch = {
+    old,
+    others: stays.devices,
+    renamed: renamedVersions(scene, record, own),
+    fresh: question.fresh,
+    confirmedSince: question.loss === 'use' ? undefined : options.now() - RECEIPT_DAYS * DAY_MS,
+    allowedLosses: [...(question.allowedLosses ?? []), ...writtenLosses],
+  };
+  const way = await wayOf(scene, question, search);
+  // A check reads the list of decisions itself, because the ledger has only those of the last check.
+  const decision = kind !== 'check' && FINDINGS[way.finding].isDecidable ? old.entry?.decision : undefined;
+  return { what: 'key', kind, question, scene, stays, own, old, search, way, decision };
+}
+
+async function wayOf(scene: Scene, { record, expected }: KeyQuestion, search: WaySearch): Promise<Way> {
+  if (expected !== undefined) return expectedWay(search, expected.kind, scene.indexOf(expected.to));
+  if (record.class === 'public') return { finding: 'same', reason: 'it is public' };
+  if (!scene.mayUseKeys) return recordedWay(search);
+  const way = await findWay(search);
+  return isImportedCopy(way) ? { ...way, isService: true } : way;
+}
+
+/** The copy or successor does not exist yet. A copy will have the uses of its source. */
+function expectedWay(
+  { old, others }: WaySearch,
+  kind: NonNullable<KeyQuestion['expected']>['kind'],
+  on: DeviceIndex,
+): Way {
+  const { name } = on.bound.settings;
+  if (isPretence(old.bound, on.bound)) return { finding: 'simulated', reason: pretenceOf(on.bound) };
+  if (!others.includes(on) && old.record.class !== 'public')
+    return { finding: 'only-here', reason: `this run also takes keys away from ${name}, so no key there counts` };
+  const planned = { reason: `this run brings it to ${name}`, basis: 'left-to-run', on } as const;
+  if (kind === 'successor') return { ...planned, finding: 'replaced', isSuccessor: true };
+  return { ...planned, finding: 'same', record: old.record, isService: kind === 'service-copy' };
+}
+
+/** For a plan that may use no key: says what the ledger knows, without asking a device. */
+export function recordedWay({ old, others }: WaySearch): Way {
+  const isOpen = (serial: string): boolean => others.some(({ bound }) => bound.description.serial === serial);
+  const arrival = old.entry?.arrivals.find(({ state, locator }) => state === 'holds' && isOpen(locator.serial));
+  if (arrival === undefined) return { finding: 'not-comparable', reason: 'no run has recorded a copy' };
+  const recorded = { reason: `run ${arrival.by.run} has recorded its copy`, basis: 'left-to-run' } as const;
+  if (arrival.kind === 'successor') return { ...recorded, finding: 'replaced', isSuccessor: true };
+  return { ...recorded, finding: 'same', isService: arrival.kind === 'service-copy' };
+}
+
+/** True for a plan that may use no key, and so has not looked at the copy or successor that exists. */
+export const isUnseen = ({ scene, question }: GoingKey): boolean =>
+  !scene.mayUseKeys && question.expected === undefined;
+
+/** All versions of a key share one successor, which the ledger has under the oldest version. */
+async function replacedOldest({ ledger }: Scene, key: KeyRecord, own: DeviceIndex): Promise<KeyRecord | null> {
+  if (key.versionOf === undefined) return null;
+  const [oldest] = await own.namesakes({ ...key.locator, label: labelHex(key.versionOf), id: '' });
+  if (oldest === undefined || ledger.find({ locator: oldest })?.arrival?.kind !== 'successor') return null;
+  const record = await readIfThere(own.bound, refOn(own.bound, oldest));
+  return record !== null && ledger.find(record)?.arrival?.kind === 'successor' ? record : null;
+}
+
+/** A run that moves a key with all its versions records only the oldest one. The others follow its new name. */
+export function renamedVersions({ ledger }: Scene, key: KeyRecord, own: DeviceIndex): WaySearch['renamed'] {
+  if (key.versionOf === undefined) return undefined;
+  const label = labelHex(key.versionOf);
+  const version = key.locator.label.slice(label.length);
+  return async (): Promise<readonly Locator[]> => {
+    const oldest = await own.namesakes({ ...key.locator, label, id: '' });
+    return oldest
+      .flatMap((locator) => ledger.find({ locator })?.arrivals ?? [])
+      .filter(({ kind, state }) => kind !== 'successor' && state !== 'deleted')
+      .map(({ locator }) => ({ ...locator, id: '', label: locator.label + version }));
+  };
+}

@@ -1,0 +1,24 @@
+/** If a migration names an escrow device, that device needs an exportable copy of each key that moves. */
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type GoingKey, isUnseen } from '../going.ts';
+import { hasCopy } from '../other-ways.ts';
+import { copyInEscrow, escrowNameOf, importOf } from '../service-imports.ts';
+
+export async function escrow(key: GoingKey): Promise<Answer> {
+  const { scene, stays, old, way, decision } = key;
+  const name = escrowNameOf(key);
+  if (name === undefined) return notConcerned('no-escrow');
+  if (isUnseen(key)) return met(stays.leftToRun());
+  if (decision === undefined && way.isSuccessor) return notConcerned('is-replaced');
+  if (decision === undefined && !hasCopy(way)) return notConcerned('no-substitute');
+  if (!old.record.exportable && (await importOf(key)) === undefined) return notConcerned('not-exportable');
+
+  const copy = await copyInEscrow(key);
+  if (copy !== undefined) return met(stays.seen(copy.holder, 'an exportable copy of it'));
+  // A key that can no longer be exported cannot reach the escrow device any more.
+  const backup = old.record.exportable ? undefined : await scene.backups.find(old);
+  if (backup !== undefined) return met(stays.triedBackup(backup));
+  if (scene.escrows.some(({ bound }) => bound.settings.name === name))
+    return open('no-escrow', `the escrow device ${name} has no exportable copy of it; run keyferry migrate`);
+  return open('no-escrow', `the escrow device ${name} is not open, so nothing shows that it has an exportable copy`);
+}

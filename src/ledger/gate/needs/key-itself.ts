@@ -1,0 +1,58 @@
+/** An old key needs a compared copy, a receipt or a successor. A copy that is taken back needs its source. */
+import type { BoundDevice } from '../../../device/adapter.ts';
+import { isOtherKcv, type KeyRecord } from '../../../keys/key-record.ts';
+import { hasMaterial, materialOf, readIfThere } from '../../../proof/material.ts';
+import { type Answer, met, open } from '../answers.ts';
+import { type GoingCopy, type GoingKey, isUnseen } from '../going.ts';
+import { usesLostSince } from './uses.ts';
+
+export async function keyItself(going: GoingKey | GoingCopy): Promise<Answer> {
+  return going.what === 'key' ? substituteOf(going) : await sourceOf(going);
+}
+
+function substituteOf(key: GoingKey): Answer {
+  const { stays, way, decision } = key;
+  if (isUnseen(key)) return met(stays.leftToRun());
+  if (way.basis !== undefined) return met(stays.substitute(way));
+  if (decision !== undefined) return met(stays.decision(decision));
+  return open(way.finding, way.reason);
+}
+
+async function sourceOf(copy: GoingCopy): Promise<Answer> {
+  const { scene, stays, question, source } = copy;
+  const { bound } = scene.indexOf(question.device);
+  const { name } = bound.settings;
+  if (source === null) return open('only-here', 'its source key no longer exists, so this may be the only copy');
+  if (await hasOtherMaterial(copy, bound, source)) {
+    const { label } = question.planned;
+    return open('other-key', `the key "${label}" on ${name} has different key material than when the plan was made`);
+  }
+  if (await isClosedFolder(copy, bound))
+    return open('only-here', `the key pair that opens ${name} no longer exists, so this may be the only copy`);
+  return met(stays.seen(bound, 'its source key'));
+}
+
+async function hasOtherMaterial(
+  { scene, question }: GoingCopy,
+  holder: BoundDevice,
+  source: KeyRecord,
+): Promise<boolean> {
+  const { planned } = question;
+  if (isOtherKcv(planned.kcv, source.kcv)) return true;
+  const material = materialOf(planned.locator, scene.options.salt);
+  if (material === undefined) return false;
+  const isSame = await hasMaterial(holder, planned.locator, material);
+  if (isSame !== null) return !isSame;
+  // The planned key could compute this fingerprint. Only a use that is switched off explains why it no longer can.
+  return usesLostSince(planned, source).length === 0;
+}
+
+/** A wrapped key in a folder counts as a source only while the key pair that opens the folder exists. */
+async function isClosedFolder({ scene, question: { opener } }: GoingCopy, folder: BoundDevice): Promise<boolean> {
+  const needed = (await folder.device.folder?.())?.spki;
+  if (needed === undefined) return false;
+  const holder = opener && scene.options.devices.get(opener.device);
+  if (opener === undefined || holder === undefined) return true;
+  if ((await readIfThere(holder, opener)) === null) return true;
+  return Buffer.compare(await holder.device.publicKey(opener), needed) !== 0;
+}

@@ -1,0 +1,23 @@
+/** The other needs learn from migrations, runs and the ledger where to look. So keyferry must be able to read them. */
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { Going } from '../going.ts';
+
+export async function readableRecords(going: Going): Promise<Answer> {
+  const { ledger } = going.scene;
+  const [unknown] = ledger.unknownRecords;
+  if (unknown !== undefined)
+    return open('unknown-needs', `${unknown}, and may name something that needs it; use the keyferry that wrote it`);
+  // A mistake in a migration must not stand in the way back.
+  if (going.what !== 'key') return met(going.stays.readableRecords());
+
+  const { locator } = going.old.record;
+  const problem = ledger.migrationsOf(locator.serial).find((each) => each.problem !== undefined)?.problem;
+  // A check reports such a run once for the whole device, and a switch-off can be rolled back.
+  const [run] = going.question.loss === 'key' ? ledger.unreadable : [];
+  const reason = problem ?? (run === undefined ? undefined : unreadableRun(run));
+  if (reason === undefined) return met(going.stays.readableRecords());
+  return ledger.isCounted(locator) ? open('unknown-needs', reason) : notConcerned('own-object');
+}
+
+export const unreadableRun = (run: string): string =>
+  `run ${run} cannot be read, and may know files that still need it; see keyferry status ${run}`;

@@ -1,0 +1,102 @@
+/**
+ * A successor has another public key, so its signatures are worthless to everybody who has stored the old one.
+ *
+ * | the old key has | the need is met by |
+ * |---|---|
+ * | only certificates that a CA has issued for an end entity | a new certificate from a CA, or a statement |
+ * | a CA certificate, a self-signed one, none, or one that cannot be read | a statement |
+ */
+import type { OtherObject } from '../../../device/adapter.ts';
+import type { KeyRecord } from '../../../keys/key-record.ts';
+import { namedKey } from '../../../plan-model/key-list.ts';
+import type { TrustStatement } from '../../current-migration.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { DeviceIndex } from '../device-index.ts';
+import { hasEverSigned } from '../former-signer.ts';
+import { type GoingKey, isUnseen } from '../going.ts';
+import { hasCopy } from '../other-ways.ts';
+import type { Proof } from '../what-stays.ts';
+import { certificateFiles } from './certificates.ts';
+
+export type SignerKind = 'authority' | 'self-signed' | 'bare' | 'end-entity';
+
+/** Undefined stands for a certificate that cannot be read. */
+export type Roles = readonly OtherObject['role'][];
+
+export function signerKind(roles: Roles): SignerKind {
+  if (roles.some((role) => role?.isAuthority)) return 'authority';
+  if (roles.some((role) => role?.isSelfSigned)) return 'self-signed';
+  return roles.length === 0 || roles.includes(undefined) ? 'bare' : 'end-entity';
+}
+
+const DEPENDENTS: Readonly<Record<SignerKind, string>> = {
+  authority: 'it is the key of a CA, and must sign CRLs until its last certificate has expired',
+  'self-signed': 'verifiers may have stored its self-signed certificate',
+  bare: 'verifiers may have stored its public key',
+  'end-entity': 'keyferry sees no certificate that a CA has issued for its successor',
+};
+
+export async function trust(key: GoingKey): Promise<Answer> {
+  const { scene, stays, question, own, way } = key;
+  const { record } = question;
+  if (record.class !== 'private') return notConcerned('cannot-sign');
+  if (hasCopy(way)) return notConcerned('has-copy');
+  if (!wasReplaced(key)) return notConcerned('no-substitute');
+  if (!(await hasEverSigned(key))) return notConcerned('cannot-sign');
+
+  const kind = signerKind(await own.rolesOf(record.locator, scene.mayUseKeys));
+  const certificate = kind === 'end-entity' ? await issuedCertificate(key) : undefined;
+  if (certificate !== undefined) return met(certificate);
+  if (question.trust !== undefined) return met(stays.statement(question.trust));
+  const statements = scene.ledger.trustIn(namedKey(record));
+  for (const statement of statements)
+    if ((await countKeys(key, statement)) <= 1) return met(stays.statement(statement.text));
+
+  if (isUnseen(key)) return met(stays.leftToRun());
+  const [ambiguous] = statements;
+  if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record));
+  return open('open-trust', `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
+}
+
+/** A successor counts here even if it is lost, or if its device is not open. */
+function wasReplaced({ way, question, old }: GoingKey): boolean {
+  return way.isSuccessor === true || question.fresh?.kind === 'successor' || old.entry?.successor !== undefined;
+}
+
+/** A certificate speaks only for a successor that lacks nothing. */
+async function issuedCertificate(key: GoingKey): Promise<Proof | undefined> {
+  const { finding, on, locator } = key.way;
+  if (finding !== 'replaced' || on === undefined || locator === undefined) return undefined;
+  const isIssued = (role: OtherObject['role']): boolean => role?.isSelfSigned === false;
+  const roles = await on.rolesOf(locator);
+  if (roles.some(isIssued)) return key.stays.seen(on.bound, 'a certificate that a CA has issued for its successor');
+  if (roles.length > 0) return undefined;
+  const file = (await certificateFiles(key, on, locator)).find(({ role }) => isIssued(role));
+  return file && key.stays.certificateFile(file.path);
+}
+
+/** Thousands of keys can share a label, so the keys that a statement fits are counted once on each device. */
+const COUNTS = new WeakMap<DeviceIndex, Map<TrustStatement, number>>();
+
+async function countKeys({ scene, own }: GoingKey, statement: TrustStatement): Promise<number> {
+  const counts = COUNTS.get(own) ?? new Map<TrustStatement, number>();
+  COUNTS.set(own, counts);
+  const known = counts.get(statement);
+  if (known !== undefined) return known;
+  const named = await own.named(statement.forms);
+  const { length } = named.filter((key) => scene.ledger.trustIn(key).includes(statement));
+  counts.set(statement, length);
+  return length;
+}
+
+function placeOfStatement({ scene, old }: GoingKey): string {
+  const [migration] = scene.ledger.migrationsOf(old.record.locator.serial);
+  if (migration !== undefined) return `under trust in ${migration.file}`;
+  return 'with -i trust=… in a new command; a playbook of your own must declare that input';
+}
+
+function whyAmbiguous({ name }: TrustStatement, { id }: KeyRecord): string {
+  const fact = `the name "${name}" in the statement about trust fits several keys, so it covers none of them`;
+  if (id !== '' && id !== name.toLowerCase()) return `${fact}; name this key by its id, "${id}"`;
+  return `${fact}; use a label or id that only this key has, or the column trust-statement in a list of keys`;
+}

@@ -1,0 +1,104 @@
+/**
+ * Data that no list names can exist anywhere. It needs a copy that can decrypt it. Without one, only a person can say
+ * that no such data needs the key, in the statement `elsewhere`.
+ */
+import { carriesKeys } from '../../../device/abilities.ts';
+import type { BoundDevice } from '../../../device/adapter.ts';
+import { canReadData, type Usage, usesIn } from '../../../keys/key-record.ts';
+import {
+  NO_CUT_OVER,
+  NO_STATEMENT,
+  ROTATED_SINCE_CUT_OVER,
+  ROTATED_SINCE_REPLACEMENT,
+} from '../../../plan-model/causes.ts';
+import { isOff } from '../../entry.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type GoingKey, isUnseen } from '../going.ts';
+import type { OldKey } from '../old-key.ts';
+import { copiesOf, findWay } from '../other-ways.ts';
+import type { Proof } from '../what-stays.ts';
+import { unreadableRun } from './readable-records.ts';
+
+export async function unlistedData(key: GoingKey): Promise<Answer> {
+  const { stays, way, decision } = key;
+  if (isUnseen(key)) return met(stays.leftToRun());
+  if (decision !== undefined) return met(stays.decision(decision));
+  if (way.basis === undefined || way.on === undefined) return notConcerned('no-substitute');
+  return way.isSuccessor ? ofReplacedKey(key) : await ofMovedKey(key, way.on.bound);
+}
+
+function statementFor({ scene, question, old }: GoingKey): string | null {
+  return question.statement ?? scene.ledger.statementOf(old.record);
+}
+
+const OUTDATED_DIRECTORY =
+  'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; ' +
+  'use the current directory, or give the list to reencrypt-data; if no list exists, say so with --override';
+
+function ofReplacedKey(key: GoingKey): Answer {
+  const { ledger } = key.scene;
+  const { record, entry, uses } = key.old;
+  const awaitsCutOver = entry !== undefined && ledger.awaitsCutOver(entry, record.versions);
+  if (!canReadData(record.class, uses))
+    return awaitsCutOver ? open('open-data', ROTATED_SINCE_REPLACEMENT) : notConcerned('cannot-decrypt');
+  const statement = statementFor(key);
+  if (statement === null) return open('open-data', NO_STATEMENT);
+  if (awaitsCutOver)
+    return open('open-data', entry.isRotatedSinceCutOver(record.versions) ? ROTATED_SINCE_CUT_OVER : NO_CUT_OVER);
+
+  // The statement is about the data that no list names, so it is worthless if a list may be missing.
+  const [run] = ledger.unreadable;
+  if (run !== undefined) return open('open-data', unreadableRun(run));
+  if (isSwitchedOffByOthers(key.old) && ledger.filesOf(record).length === 0)
+    return open('open-data', OUTDATED_DIRECTORY);
+  return met(key.stays.statement(statement));
+}
+
+function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
+  if (entry === undefined || bound.description.capabilities.hasFixedUsage) return false;
+  if (entry.decryption?.state === 'found') return true;
+  // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
+  const couldEncrypt = entry.everUses.some((use) => use === 'encrypt' || use === 'wrap');
+  return couldEncrypt && isOff(entry.decryption) && entry.encryption?.state !== 'off';
+}
+
+async function ofMovedKey(key: GoingKey, holder: BoundDevice): Promise<Answer> {
+  const { scene, stays, old, way } = key;
+  if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
+  if (!hasOtherFormat(old, holder)) return met(stays.substitute(way));
+  if (!scene.mayUseKeys) return met(stays.leftToRun());
+  const copy = await readingCopy(key);
+  if (copy !== undefined) return met(copy);
+  const statement = statementFor(key);
+  if (statement !== null) return met(stays.statement(statement));
+  return open(
+    'other-format',
+    `its copy on ${holder.settings.name} cannot decrypt what the old device has encrypted; if no such data needs it, ` +
+      'say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=…',
+  );
+}
+
+const WITH_OWN_FORMAT: readonly string[] = ['kms', 'vault'];
+const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
+
+/** AWS KMS and Vault decrypt with an AES key only their own format of ciphertext. */
+function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundDevice): boolean {
+  const { description, device, settings } = old.bound;
+  if (!WITH_OWN_FORMAT.includes(adapter) || adapter === description.adapter) return false;
+  // A folder has encrypted nothing, and keyferry does not know the format of an external adapter.
+  if (carriesKeys(device) || settings.plugIn !== undefined) return false;
+  return old.record.type === 'aes' && old.uses.some((use) => CIPHER_USES.includes(use));
+}
+
+/** Looks for a further copy that can read the old data, or can be exported for that. */
+async function readingCopy({ scene, stays, old, search }: GoingKey): Promise<Proof | undefined> {
+  const backup = await scene.backups.find(old);
+  if (backup !== undefined) return stays.triedBackup(backup);
+  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound));
+  for await (const { holder, record } of copiesOf({ ...search, others, ignoresUsers: true })) {
+    if (usesIn(record.attributes, ['decrypt', 'unwrap']).length > 0) return stays.seen(holder, 'a copy that decrypts');
+    if (record.exportable) return stays.seen(holder, 'an exportable copy of it');
+  }
+  const receipt = await findWay({ ...search, others: others.filter(({ bound }) => carriesKeys(bound.device)) });
+  return receipt.basis === 'receipt' ? stays.substitute(receipt) : undefined;
+}

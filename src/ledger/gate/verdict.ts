@@ -1,0 +1,69 @@
+/** Sums up the answers of the needs as the one finding that plans, runs and checks report. */
+import type { Answer, Open } from './answers.ts';
+import { FINDINGS } from './findings.ts';
+import type { Going, GoingKey } from './going.ts';
+import type { NeedName } from './needs.ts';
+import type { Way } from './other-ways.ts';
+
+export type Answers = Partial<Record<NeedName, Answer>>;
+
+export interface Verdict extends Pick<Way, 'finding' | 'reason' | 'copy' | 'salt' | 'lost' | 'unshared'> {
+  readonly isBlocked: boolean;
+  /** The answers of the needs that the gate has asked. */
+  readonly answers: Answers;
+  /** The path of a listed file that needs the key. */
+  readonly file?: string | undefined;
+  /** True if the ledger has a copy or successor on these devices that does not hold. */
+  readonly refutes: boolean;
+}
+
+/** These needs say whether the key has a complete copy or successor. */
+export const ABOUT_SUBSTITUTE: readonly NeedName[] = ['key', 'uses', 'certificates'];
+
+/** `blocking` is the first open need that blocks. */
+export function verdictOf(going: Going, answers: Answers, blocking: NeedName | undefined): Verdict {
+  const refusal = blocking && ifOpen(answers[blocking]);
+  const isBlocked = blocking !== undefined;
+  if (going.what !== 'key') {
+    const { finding, reason } = refusal ?? ({ finding: 'same', reason: 'nothing needs it' } as const);
+    return { finding, reason, isBlocked, answers, refutes: false };
+  }
+  const { copy, salt, lost, unshared } = going.way;
+  const common = { copy, salt, lost, unshared, isBlocked, answers, refutes: refutesLedger(going) };
+  if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(going.way, answers) };
+  // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
+  const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
+  const { reason, file } = files ?? refusal;
+  return { ...common, finding: refusal.finding, reason, file };
+}
+
+const ifOpen = (answer: Answer | undefined): Open | undefined => (answer?.state === 'open' ? answer : undefined);
+
+function clearanceOf({ finding, reason, record }: Way, answers: Answers): Pick<Verdict, 'finding' | 'reason'> {
+  for (const name of ABOUT_SUBSTITUTE) {
+    const warning = ifOpen(answers[name]);
+    if (warning !== undefined) return { finding: warning.finding, reason: warning.reason };
+  }
+  if (finding === 'same' && record?.expiresAt !== undefined)
+    return { finding: 'expiring', reason: `${reason}, but expires there at ${record.expiresAt}` };
+  const { certificates } = answers;
+  if (certificates?.state === 'met' && certificates.proof.kind === 'certificate-file')
+    return { finding, reason: `${reason}, and ${certificates.proof.text}` };
+  return { finding, reason };
+}
+
+function refutesLedger({ scene, stays, question, way }: GoingKey): boolean {
+  if (!FINDINGS[way.finding].refutes || way.lost !== undefined) return false;
+  const searched = stays.devices.map(({ bound }) => bound.description.serial);
+  const arrivals = scene.ledger.findOrNamesake(question.record)?.arrivals ?? [];
+  return arrivals.some(({ state, locator }) => state === 'holds' && searched.includes(locator.serial));
+}
+
+/** Returns the text of the person whose statement has met the need. */
+export function statementBehind(answer: Answer | undefined): string | undefined {
+  return answer?.state === 'met' && answer.proof.kind === 'statement' ? answer.proof.text : undefined;
+}
+
+export function warningsIn({ answers }: Verdict): readonly string[] {
+  return Object.values(answers).flatMap((answer) => (answer.state === 'not-concerned' ? (answer.warnings ?? []) : []));
+}

@@ -1,0 +1,128 @@
+/**
+ * The open devices without those from which a run takes the key away. Needs look for copies only here, and only this
+ * file can construct a proof. docs/audit.md gives the reason for each kind of proof that rests on a record or a person.
+ */
+import { relative } from 'node:path';
+import type { BoundDevice } from '../../device/adapter.ts';
+import { isOneDevice } from '../../device/serial-numbers.ts';
+import { quantity } from '../../encoding/quantities.ts';
+import { type Locator, labelText } from '../../keys/key-record.ts';
+import type { Decision } from '../entry.ts';
+import type { Folder } from '../folders.ts';
+import type { DeviceIndex } from './device-index.ts';
+import type { Basis, Way } from './other-ways.ts';
+import type { Scene } from './scene.ts';
+
+export type ProofKind = Basis | 'certificate-file' | 'tried-backup' | 'statement' | 'consent' | 'decision';
+
+class Proof {
+  /** The compiler accepts no object literal in the place of a class with a private field. */
+  readonly #kind: ProofKind;
+  /** A sentence about the object. For a statement, this is the text of the person. */
+  readonly text: string;
+
+  constructor(kind: ProofKind, text: string) {
+    this.#kind = kind;
+    this.text = text;
+  }
+
+  get kind(): ProofKind {
+    return this.#kind;
+  }
+}
+
+export type { Proof };
+
+export class WhatStays {
+  /** The devices whose keys can serve applications. */
+  readonly devices: readonly DeviceIndex[];
+  readonly escrows: readonly DeviceIndex[];
+  readonly #scene: Scene;
+  readonly #losing: readonly string[];
+
+  /** `losing` are the roles of the devices that lose keys. No key there counts as a copy or successor. */
+  constructor(scene: Scene, losing: readonly string[]) {
+    this.#scene = scene;
+    this.#losing = losing.map((role) => scene.indexOf(role).bound.description.serial);
+    this.devices = [...scene.indexes.values()].filter(({ bound }) => this.#has(bound));
+    this.escrows = scene.escrows.filter(({ bound }) => this.#has(bound));
+  }
+
+  /** The gate has just read `what` on this device. */
+  seen(holder: BoundDevice, what: string): Proof {
+    this.#require(holder);
+    return new Proof('seen', `${holder.settings.name} has ${what}`);
+  }
+
+  /** The search of other-ways.ts has found a copy, a successor or a receipt. */
+  substitute({ basis, on, isSuccessor, locator }: Way): Proof {
+    if (basis === 'left-to-run') return this.leftToRun();
+    if (basis === undefined || on === undefined) throw new Error('this way proves nothing');
+    this.#require(on.bound);
+    const key = `its ${isSuccessor ? 'successor' : 'copy'}${locator === undefined ? '' : ` ${nameOf(locator)}`}`;
+    const what = basis === 'receipt' ? 'a signed receipt for it' : `${key}, ${EVIDENCE[basis]}`;
+    return new Proof(basis, `${on.bound.settings.name} has ${what}`);
+  }
+
+  /** A reader can be on the old device, because the same files keep that key in turn. */
+  filesReadBy(count: number, readers: readonly Locator[]): Proof {
+    const { devices, readers: further = new Map<string, BoundDevice>() } = this.#scene.options;
+    const names = readers.map((key) => {
+      const holder = [...devices.values(), ...further.values()].find((each) => each.description.serial === key.serial);
+      if (holder === undefined) throw new Error(`no open device has the key ${nameOf(key)}`);
+      return `${nameOf(key)} on ${holder.settings.name}`;
+    });
+    return new Proof('seen', `${names.join(' or ')} reads its ${quantity(count, 'listed file')}`);
+  }
+
+  certificateFile(path: string): Proof {
+    return new Proof('certificate-file', `${relative('.', path)} has its certificate`);
+  }
+
+  triedBackup({ path }: Folder): Proof {
+    return new Proof('tried-backup', `the backup ${path} has its file, which another HSM has tried`);
+  }
+
+  readableRecords(): Proof {
+    return new Proof('seen', 'keyferry can read every migration of its device, and knows every record of the ledger');
+  }
+
+  statement(text: string): Proof {
+    return new Proof('statement', text);
+  }
+
+  consent(losses: readonly string[]): Proof {
+    return new Proof('consent', `it loses ${losses.join(', ')}, which allow_lost or its playbook accepts`);
+  }
+
+  decision({ by, reason }: Decision): Proof {
+    return new Proof('decision', `it is left behind by ${by}: ${reason}`);
+  }
+
+  /** Only a plan may rely on this, because it changes nothing. */
+  leftToRun(): Proof {
+    return new Proof('left-to-run', 'the run asks again before it changes the key');
+  }
+
+  #has({ description }: BoundDevice): boolean {
+    return !this.#losing.some((serial) => isOneDevice(description.serial, serial));
+  }
+
+  #require(holder: BoundDevice): void {
+    if (!this.#has(holder)) throw new Error(`${holder.settings.name} does not stay, so it proves nothing`);
+  }
+}
+
+const EVIDENCE: Readonly<Record<Exclude<Basis, 'left-to-run' | 'receipt'>, string>> = {
+  seen: 'which was compared with it just now',
+  'recorded-comparison': 'which matches what the ledger has recorded of the old key',
+  'check-value': 'which has the same key check value',
+  'import-comparison': 'which was compared at its import',
+  'weak-verification': 'which its run has accepted with verify: weak',
+  'recorded-successor': 'which a run has generated or adopted for it',
+};
+
+function nameOf({ label, id }: Locator): string {
+  const text = labelText(label);
+  return text ? `"${text}"` : `with the id ${id}`;
+}
