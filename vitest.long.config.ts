@@ -12,6 +12,7 @@ const IN_ONE_PROCESS = [
   'integration/{backup-versions,gate,handover-files,handover-material,kinds-of-keys,kms-second-migration}',
   'integration/{lost-successor,new-manifest,result-proofs,routes,runbook,runbook-people}',
   'recovery/{retire-keys,retirement-dead-ends,split-wrap-roles}',
+  'gate/{explain,what-stays}',
   'playbook-runs',
 ].map((names) => `test/${names}.long.test.ts`);
 

@@ -1,0 +1,73 @@
+/** Opens the gate over the devices of a fixture, and builds each kind of question about one old key. */
+import { join } from 'node:path';
+import { FINGERPRINT_METHODS } from '../../src/keys/fingerprint.ts';
+import type { KeyRecord } from '../../src/keys/key-record.ts';
+import { Gate } from '../../src/ledger/gate/gate.ts';
+import type { KeyQuestion, Question, QuestionKind } from '../../src/ledger/gate/questions.ts';
+import { withCaller } from '../../src/library/library-caller.ts';
+import { saltBytes } from '../../src/proof/material.ts';
+import { deviceOpener, openDevices } from '../../src/session/open-devices.ts';
+import { readDevices } from '../../src/session/read-devices.ts';
+import { ledgerIn } from '../../src/session/read-ledger.ts';
+import type { MigrationFixture } from '../support/migration-fixture.ts';
+
+const SALT = '00112233445566778899aabbccddeeff';
+
+/** The device `spare` is the escrow device. `use` also gets the keys of `source`. */
+export function withGate<Result>(
+  { dir }: MigrationFixture,
+  use: (gate: Gate, keys: readonly KeyRecord[]) => Promise<Result>,
+): Promise<Result> {
+  const places = { devices: join(dir, 'devices.yaml'), home: join(dir, '.keyferry') };
+  const options = { ...places, hasDevices: true, device: {}, input: {}, retryPin: false };
+  return withCaller(places, {}, async ({ caller }) => {
+    const settings = new Map(Object.entries((await readDevices(options)).devices));
+    const opened = await openDevices(caller, settings, await deviceOpener(caller, { options }));
+    try {
+      const devices = new Map([...opened.devices].filter(([role]) => role !== 'spare'));
+      const escrows = [opened.devices.get('spare') ?? []].flat();
+      const gate = new Gate({ ledger: await ledgerIn(options.home), devices, escrows, salt: SALT, now: Date.now });
+      const fingerprint = { salt: saltBytes(SALT), methods: FINGERPRINT_METHODS };
+      const keys: KeyRecord[] = [];
+      for await (const batch of devices.get('source')?.device.inventory({ fingerprint }) ?? []) keys.push(...batch);
+      return await use(gate, keys);
+    } finally {
+      await opened.close();
+    }
+  });
+}
+
+export interface Subject {
+  readonly gate: Gate;
+  /** One secret key, or the two keys of a pair. */
+  readonly keys: readonly KeyRecord[];
+  /** The path of a listed file. */
+  readonly file: string;
+  /** What the run of a plan will create. */
+  readonly arrival: NonNullable<KeyQuestion['expected']>['kind'];
+  readonly laterLosses: readonly string[];
+}
+
+export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, laterLosses }: Subject): Question {
+  const record = keys.find((key) => (key.class === 'public') === (kind === 'public-key'));
+  if (record === undefined) throw new Error(`The old device has no key for the question ${kind}.`);
+  const key = { device: 'source', record, isClaimed: true, laterLosses };
+  const expected = { kind: arrival, to: 'target' };
+  const copies = gate.ledger.find(record)?.arrivals.map(({ locator }) => locator) ?? [];
+  const copy = { loss: 'copy', device: 'source', planned: record, switchesOn: false, copies } as const;
+  const questions: Record<QuestionKind, Question> = {
+    check: { ...key, loss: 'device' },
+    retire: { ...key, loss: 'use', isRetired: true },
+    'switch-off': { ...key, loss: 'use' },
+    destroy: { ...key, loss: 'key' },
+    'bare-switch-off': { ...key, loss: 'use', isClaimed: false },
+    'bare-destroy': { ...key, loss: 'key', isClaimed: false },
+    'planned-switch-off': { ...key, loss: 'use', expected },
+    'planned-destroy': { ...key, loss: 'key', expected },
+    'public-key': { ...key, loss: 'key' },
+    rollback: { ...copy, isRollback: true },
+    'clean-up': { ...copy, isRollback: false },
+    'file-rollback': { loss: 'file', path: file, digest: undefined },
+  };
+  return questions[kind];
+}

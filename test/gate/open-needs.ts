@@ -1,0 +1,220 @@
+/** Situations in which one need is open, each with the kinds of questions that must refuse or warn because of it. */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { NeedName } from '../../src/ledger/gate/needs.ts';
+import type { QuestionKind } from '../../src/ledger/gate/questions.ts';
+import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
+import { template } from '../support/cryptoki-templates.ts';
+import { NO_QUOTAS } from '../support/kms-route-files.ts';
+import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/listed-data.ts';
+import { MigrationFixture, simulated, trusting } from '../support/migration-fixture.ts';
+import type { Subject } from './open-gate.ts';
+
+export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses'>> {
+  readonly need: NeedName;
+  readonly name: string;
+  readonly prepare: () => Promise<MigrationFixture>;
+  /** Happens after the old key has been read for the question. */
+  readonly spoil?: (fixture: MigrationFixture) => unknown;
+  readonly says: RegExp;
+  readonly blocks: readonly QuestionKind[];
+  readonly warns?: readonly QuestionKind[];
+}
+
+const CLAIMED = ['check', 'retire', 'switch-off', 'destroy'] as const;
+const BARE = ['bare-switch-off', 'bare-destroy'] as const;
+const PLANNED = ['planned-switch-off', 'planned-destroy'] as const;
+const SIGNER = { type: 'ec-p256', isExportable: false };
+
+const stateOf = ({ dir }: MigrationFixture, device: string): string => join(dir, 'simulated', device);
+
+async function oneKey(kind = {}, target = simulated('target', 'pkcs11')): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target + simulated('spare', 'pkcs11'));
+  await fixture.fill('archive-', 1, kind);
+  return fixture;
+}
+
+async function migrated(code: number, unmoved = oneKey(), lines?: string): Promise<MigrationFixture> {
+  const fixture = await unmoved;
+  if (lines !== undefined) fixture.describe(lines);
+  await fixture.migrate(code);
+  return fixture;
+}
+
+async function converted(unmoved = withListedFiles()): Promise<MigrationFixture> {
+  const fixture = await unmoved;
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  return fixture;
+}
+
+async function movedKeyWithFile(): Promise<MigrationFixture> {
+  const fixture = await migrated(0);
+  fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
+  fixture.describe(LISTED);
+  return fixture;
+}
+
+async function pairOfBackup(): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture();
+  mkdirSync(join(fixture.dir, 'backup'), { mode: 0o700 });
+  const inputs = ['name=spare', 'folder=backup', 'purpose=backup'].flatMap((input) => ['-i', input]);
+  await fixture.json(0, 'run', 'handover-1-open', '--device', 'target=source', ...inputs, '--yes');
+  return fixture;
+}
+
+async function certifiedSigner(): Promise<MigrationFixture> {
+  const fixture = await migrated(4, oneKey(SIGNER));
+  fixture.certify();
+  await fixture.migrate(4);
+  return fixture;
+}
+
+async function addNamesake(fixture: MigrationFixture): Promise<void> {
+  const { keys } = await fixture.json<{ keys: { id: string }[] }>(0, 'keys', 'target');
+  const name = { LABEL: OLD_KEY, ID: Buffer.from(keys[0]?.id ?? '', 'hex') };
+  const attributes = template({ ...name, TOKEN: true, VALUE_LEN: 32, ENCRYPT: true, DECRYPT: true });
+  await inHsm(stateOf(fixture, 'target'), ({ module, session }) =>
+    module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, attributes),
+  );
+}
+
+export const OPEN_NEEDS: readonly OpenNeed[] = [
+  {
+    need: 'backups',
+    name: 'the pair opens a backup',
+    prepare: pairOfBackup,
+    says: /nobody can open it without this key pair/,
+    blocks: ['check', 'destroy', 'bare-destroy', 'public-key'],
+  },
+  {
+    need: 'records',
+    name: 'the ledger has a record of an unknown kind',
+    prepare: converted,
+    spoil: (fixture) => fixture.write('.keyferry/ledger/hold-0123456789abcdef.jsonl', '{"format":1}\n'),
+    says: /a kind of record that this keyferry does not know/,
+    blocks: [...CLAIMED, ...BARE, ...PLANNED, 'rollback', 'file-rollback'],
+  },
+  {
+    need: 'escrow',
+    name: 'the escrow device is empty',
+    prepare: () => migrated(0),
+    spoil: (fixture) => fixture.describe('escrow: spare'),
+    says: /spare has no exportable copy/,
+    blocks: CLAIMED,
+  },
+  {
+    need: 'material',
+    name: 'AWS KMS has the only copy',
+    prepare: () => migrated(4, oneKey({}, simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`))),
+    spoil: (fixture) =>
+      fixture.describe('inputs: { elsewhere: "none, says Anna", allow_lost: "sign,verify,wrap,unwrap" }'),
+    arrival: 'service-copy',
+    says: /may need it again/,
+    blocks: [...CLAIMED, ...BARE, ...PLANNED],
+  },
+  {
+    need: 'key',
+    name: 'the key has no copy',
+    prepare: oneKey,
+    says: /no key on target has its material/,
+    blocks: CLAIMED,
+    warns: BARE,
+  },
+  {
+    need: 'key',
+    name: 'a later step destroys the copy',
+    prepare: oneKey,
+    laterLosses: ['target'],
+    says: /also takes keys away from target/,
+    blocks: PLANNED,
+  },
+  {
+    need: 'key',
+    name: 'the source of a copy is deleted',
+    prepare: () => migrated(0),
+    spoil: (fixture) => deleteFromHsm(stateOf(fixture, 'source'), OLD_KEY),
+    says: /its source key no longer exists/,
+    blocks: ['rollback', 'clean-up'],
+  },
+  {
+    need: 'uses',
+    name: 'the copy in Vault cannot wrap',
+    prepare: () => migrated(4, oneKey({}, simulated('target', 'vault')), 'inputs: { elsewhere: "none, says Anna" }'),
+    says: /its copy on target cannot .*wrap/,
+    blocks: CLAIMED,
+    warns: BARE,
+  },
+  {
+    need: 'uses',
+    name: 'the source of a copy no longer encrypts',
+    prepare: () => migrated(0),
+    spoil: (fixture) => fixture.retire(0, 1),
+    says: /its source key can no longer encrypt/,
+    blocks: ['rollback'],
+  },
+  {
+    need: 'certificates',
+    name: 'the successor has no certificate',
+    prepare: () => migrated(4, oneKey(SIGNER), trusting(OLD_KEY)),
+    says: /has no certificate yet/,
+    blocks: CLAIMED,
+    warns: BARE,
+  },
+  {
+    need: 'files',
+    name: 'a listed file is not converted',
+    prepare: () => migrated(4, withListedFiles()),
+    arrival: 'successor',
+    says: /a\.bin still needs it/,
+    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+  },
+  {
+    need: 'files',
+    name: 'the successor of converted files is lost',
+    prepare: converted,
+    spoil: (fixture) => deleteFromHsm(stateOf(fixture, 'target'), OLD_KEY),
+    says: /encrypted with it; restore that key/,
+    blocks: [...CLAIMED, ...BARE],
+  },
+  {
+    need: 'files',
+    name: 'a file is under the copy',
+    prepare: () => converted(movedKeyWithFile()),
+    says: /is encrypted with the copy/,
+    blocks: ['rollback'],
+  },
+  {
+    need: 'files',
+    name: 'the key of the old file is deleted',
+    prepare: converted,
+    spoil: (fixture) => deleteFromHsm(stateOf(fixture, 'source'), OLD_KEY),
+    says: /nobody could read the old file/,
+    blocks: ['file-rollback'],
+  },
+  {
+    need: 'unlisted-data',
+    name: 'nobody speaks for the data of a replaced key',
+    prepare: () => migrated(4, oneKey({ isExportable: false })),
+    arrival: 'successor',
+    says: /elsewhere/,
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
+  },
+  {
+    need: 'trust',
+    name: 'nobody speaks for the verifiers of a self-signed key',
+    prepare: certifiedSigner,
+    arrival: 'successor',
+    says: /verifiers may have stored/,
+    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: ['switch-off', 'bare-switch-off', 'planned-switch-off'],
+  },
+  {
+    need: 'name',
+    name: 'another key has the name of the copy',
+    prepare: () => migrated(0),
+    spoil: addNamesake,
+    says: /has the same label and id/,
+    blocks: ['check'],
+  },
+];

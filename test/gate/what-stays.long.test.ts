@@ -1,0 +1,88 @@
+/** Only something that stays, and that the gate sees and understands, lets a key go. */
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { CheckDocument } from '../../src/report/documents.ts';
+import { editFile, readFile, STATED, screenOf } from '../support/listed-data.ts';
+import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
+
+const KEY = 'payments-0001';
+const ITEM = '${{ key }}';
+const DELETE = { do: 'source.delete-key', with: { key: ITEM } };
+const FIND_COPY = { id: 'copy', do: 'target.find-key', with: { name: KEY } };
+const DELETE_COPY = { do: 'target.delete-key', with: { key: '${{ steps.copy.key }}' } };
+
+const moved = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('payments-', 1);
+  fixture.describe(STATED);
+  await fixture.migrate(0);
+  return fixture;
+});
+
+function runSteps(fixture: MigrationFixture, each: readonly object[]): Promise<string> {
+  const devices = { source: 'pkcs11', target: 'pkcs11' };
+  fixture.write('own.yaml', JSON.stringify({ keyferry: 1, playbook: 'own', devices, keys: { from: 'source' }, each }));
+  return screenOf(fixture, 'run', 'own.yaml', '--yes');
+}
+
+test('a copy that the same run destroys does not vouch for its source', async () => {
+  const fixture = await moved();
+  const screen = await runSteps(fixture, [
+    { do: 'target.require-successor', with: { like: ITEM } },
+    FIND_COPY,
+    DELETE,
+    DELETE_COPY,
+  ]);
+  expect(screen).toMatch(/^exit 3: .*no other device that keeps its keys/);
+  expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[KEY], [KEY]]);
+});
+
+test('a playbook that finds a key and deletes it is not called done before', async () => {
+  const fixture = await moved();
+  const screen = await runSteps(fixture, [FIND_COPY, DELETE_COPY]);
+  expect(screen).not.toContain('done before');
+  expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[KEY], []]);
+});
+
+test('a playbook deletes no key while a run cannot be read', async () => {
+  const fixture = await moved();
+  const [run] = readdirSync(join(fixture.dir, '.keyferry/runs'));
+  fixture.write(`.keyferry/runs/${run}/journal.db`, 'damaged');
+  expect(await runSteps(fixture, [DELETE])).toMatch(new RegExp(`^exit 3: .*run ${run} cannot be read`));
+  expect(await fixture.labels('source')).toEqual([KEY]);
+});
+
+test.each([
+  ['check', '"format":1', '"format":2'],
+  ['check', '"kind":"check"', '"kind":"hold"'],
+  ['check', '"finding":"same"', '"finding":"on-hold"'],
+  ['statement', '"format":1', '"format":2'],
+])('a %s with %s changed to %s blocks the gate, and is not overwritten', async (kind, old, next) => {
+  const fixture = await moved();
+  const name = readdirSync(join(fixture.dir, '.keyferry/ledger')).find((each) => each.startsWith(kind));
+  const path = `.keyferry/ledger/${name}`;
+  editFile(fixture, path, old, next);
+  const content = readFile(fixture, path);
+  expect((await fixture.json<CheckDocument>(5, 'check')).counts).toEqual({ 'unknown-needs': 1 });
+  expect(await screenOf(fixture, 'overview')).toContain('newer version');
+  await fixture.migrate(4);
+  await fixture.retire(4, 1);
+  expect(await runSteps(fixture, [DELETE])).toMatch(/^exit 3: .*newer version/);
+  const [run = ''] = readdirSync(join(fixture.dir, '.keyferry/runs'));
+  expect(await screenOf(fixture, 'rollback', run, '--yes')).toContain('newer version');
+  expect([await fixture.labels('source', 'key.encrypt'), await fixture.labels('target')]).toEqual([[KEY], [KEY]]);
+  expect(readFile(fixture, path)).toEqual(content);
+});
+
+test('no decision clears a device with a record of an unknown kind, and hidden files do not count', async () => {
+  const fixture = await moved();
+  const path = '.keyferry/ledger/hold-0123456789abcdef.jsonl';
+  fixture.write(path, '{"format":1}\n');
+  fixture.write('.keyferry/ledger/._check-0123456789abcdef.jsonl', 'attributes of a file system');
+  fixture.write('leave.csv', `label,by,reason\n${KEY},Anna Berg,it is unused\n`);
+  const { problems } = await fixture.json<CheckDocument>(5, 'check', '--leave', 'leave.csv');
+  expect(problems).toEqual([expect.stringContaining(path)]);
+  rmSync(join(fixture.dir, path));
+  await fixture.json(0, 'check');
+});
