@@ -9,6 +9,7 @@ import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
 import { createProgram } from '../src/cli/command-line.ts';
 import type { Shell } from '../src/cli/shell.ts';
 import { ERROR_CODES } from '../src/errors/codes.ts';
+import { NEEDS } from '../src/ledger/gate/needs.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { commandsOf, PAGES } from './manual/page.ts';
 import { FIXTURES, RUN_ELSEWHERE } from './manual/pages.ts';
@@ -60,6 +61,26 @@ describe('the reference of playbooks, devices files and actions', () => {
 });
 
 describe('docs/audit.md', () => {
+  test('has the table of needs, and the manual says what meets each need', () => {
+    const rowsOf = (page: string): readonly string[][] =>
+      (/^\| need \|.*\n.*\n((?:\|.*\n)+)/m.exec(read(page))?.[1] ?? '')
+        .trimEnd()
+        .split('\n')
+        .map((row) =>
+          row
+            .replaceAll('`', '')
+            .split('|')
+            .slice(1, -1)
+            .map((cell) => cell.trim()),
+        );
+    expect(rowsOf('docs/audit.md').map(([name, , blocks, warns]) => [name, blocks, warns])).toEqual(
+      Object.entries(NEEDS).map(([name, { blocks, warns }]) => [name, blocks.join(', '), warns.join(', ')]),
+    );
+    expect(rowsOf('docs/5-retire/gate.md').map(([title]) => title)).toEqual(
+      Object.values(NEEDS).map(({ title }) => title),
+    );
+  });
+
   test('has the rows of the table of evidence, each with its evidence in the same order', () => {
     const namesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name);
     const inCode = [...read('src/proof/prove.ts').matchAll(/^ {2}(\w+): \[([^\]]+)\]/gm)].map(
