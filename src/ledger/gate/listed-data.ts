@@ -1,6 +1,6 @@
 /** Finds for each listed file of a key that is about to go another key that reads the file. */
 
-import type { BoundDevice } from '../../device/adapter.ts';
+import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { orNull } from '../../errors/or-error.ts';
@@ -261,6 +261,10 @@ async function mayBeOfVault(path: string): Promise<boolean> {
 /** Says how a file gets its new key. */
 function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<FileScene, 'ledger' | 'devices'>): string {
   const migrating = 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
+  const others = [...devices.values()].filter(({ description }) => description.serial !== key.serial);
+  const hasOnlyYubiHsms = others.length > 0 && others.every(({ settings }) => isKind(settings, 'yubihsm'));
+  if (hasOnlyYubiHsms)
+    return 'keyferry converts no file for a YubiHSM, so convert it with its application, and take it off the list';
   if (ledger.isDataKey(file)) return migrating;
   const old = [...devices.values()].find(({ description }) => description.serial === key.serial);
   if (old !== undefined && old.description.capabilities.ciphers === undefined)
@@ -298,7 +302,12 @@ async function readingWithout(file: ListedFile, key: Locator, scene: FileScene):
   const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key });
   if (correction !== null) return { reason: correction };
   if (isFormerKey(record, key)) return await readingAfterLaterMigration(file, record, { ledger, devices });
-  if (state === 'ready') return { reason: 'its result is not in its place yet; run commit-data first' };
+  if (state === 'ready') {
+    const isOfMigration = ledger.manifestsOf(key.serial).some((each) => each.path === manifest);
+    return {
+      reason: `its result is not in its place yet; run ${isOfMigration ? 'migrate --cut-over' : 'commit-data'} first`,
+    };
+  }
   if (state === 'committed') return await readingOfResult(file, record, { ledger, devices });
   const reason = await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
   if (reason !== null) return { reason };
