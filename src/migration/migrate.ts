@@ -72,7 +72,7 @@ export interface Attendant {
 /** The plans of these stages depend on the results of earlier ones. */
 const NEEDS: Readonly<Partial<Record<StageName, readonly StageName[]>>> = {
   certificates: ['replace-pairs'],
-  data: ['replace', 'replace-pairs'],
+  data: ['move', 'replace', 'replace-pairs'],
   deks: ['move', 'replace', 'replace-pairs'],
   'cut-over': ['data', 'deks'],
 };
@@ -221,8 +221,8 @@ async function savedPlanOf(options: MigrateOptions, isSaving: boolean): Promise<
 }
 
 /** True if the plan of the stage depends on the result of an earlier one that has work. */
-function comesLater({ name, pinned }: Stage, earlier: ReadonlyMap<Stage, StageDocument>): boolean {
-  const needs = pinned?.isWaiting === true && name === 'data' ? ['move', ...(NEEDS.data ?? [])] : (NEEDS[name] ?? []);
+function comesLater({ name }: Stage, earlier: ReadonlyMap<Stage, StageDocument>): boolean {
+  const needs = NEEDS[name] ?? [];
   return [...earlier].some(([stage, plan]) => needs.includes(stage.name) && (plan.isLater || plan.summary.move > 0));
 }
 

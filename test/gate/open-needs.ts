@@ -48,8 +48,9 @@ async function converted(unmoved = withListedFiles()): Promise<MigrationFixture>
   return fixture;
 }
 
-async function movedKeyWithFile(): Promise<MigrationFixture> {
-  const fixture = await migrated(0);
+/** One command must move the key and convert its file. */
+async function movableKeyWithFile(): Promise<MigrationFixture> {
+  const fixture = await oneKey();
   fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
   fixture.describe(LISTED);
   return fixture;
@@ -180,7 +181,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
   {
     need: 'files',
     name: 'a file is under the copy',
-    prepare: () => converted(movedKeyWithFile()),
+    prepare: () => converted(movableKeyWithFile()),
     says: /is encrypted with the copy/,
     blocks: ['rollback'],
   },
