@@ -20,6 +20,7 @@ const SLOWEST = [
     'manual/commands',
     'cli/package',
     'sequences/search',
+    'sequences/laws/some-rows',
     'secrets',
     'recovery/rehearsal-trials',
     'playbook-runs',
