@@ -1,10 +1,11 @@
 /** Only something that stays, and that the gate sees and understands, lets a key go. */
-import { readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
+import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { editFile, readFile, STATED, screenOf } from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated } from '../support/migration-fixture.ts';
 
 const KEY = 'payments-0001';
 const ITEM = '${{ key }}';
@@ -85,4 +86,23 @@ test('no decision clears a device with a record of an unknown kind, and hidden f
   expect(problems).toEqual([expect.stringContaining(path)]);
   rmSync(join(fixture.dir, path));
   await fixture.json(0, 'check');
+});
+
+test('a tried backup still counts for an HMAC key in AWS KMS after the key is switched off', async () => {
+  const account = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
+  const folder = '  parcel: { adapter: parcel, driver: folder, path: backup }\n';
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('spare', 'pkcs11') + account + folder);
+  const hmac = { type: 'generic-secret', bits: 256, label: KEY, id: '01', extractable: true };
+  const prepare = [{ do: 'source.generate-key', with: hmac }];
+  fixture.write('own.yaml', JSON.stringify({ keyferry: 1, playbook: 'own', devices: { source: 'pkcs11' }, prepare }));
+  await fixture.json(0, 'run', 'own.yaml', '--home', 'application', '--yes');
+  mkdirSync(join(fixture.dir, 'backup'), { mode: 0o700 });
+  const onSpare = ['--device', 'target=spare', '-i', 'name=spare', '--yes'];
+  const opened = await screenOf(fixture, 'run', 'handover-1-open', '-i', 'folder=backup', ...onSpare);
+  const [fingerprint] = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(opened) ?? [];
+  await fixture.json(0, 'run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes');
+  await fixture.json(0, 'run', 'hsm-backup-trial', ...onSpare);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  expect((await fixture.json<CheckDocument>(0, 'check')).counts).toEqual({ same: 1 });
 });

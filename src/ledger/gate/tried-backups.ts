@@ -3,12 +3,13 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { withoutTag } from '../../device/serial-numbers.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { locatorName } from '../../keys/key-record.ts';
-import { saltBytes } from '../../proof/material.ts';
+import { hasMaterial, saltBytes } from '../../proof/material.ts';
 import type { Arrival } from '../entry.ts';
 import type { Folder } from '../folders.ts';
 import type { Ledger } from '../ledger.ts';
 import type { OpenFolders } from './folder-pairs.ts';
 import type { OldKey } from './old-key.ts';
+import type { Way } from './other-ways.ts';
 
 export class TriedBackups {
   readonly #ledger: Ledger;
@@ -20,12 +21,13 @@ export class TriedBackups {
     this.#openFolders = openFolders;
   }
 
-  async find(old: OldKey): Promise<Folder | undefined> {
+  /** `way` is the substitute that the gate has found for the key. */
+  async find(old: OldKey, way: Way): Promise<Folder | undefined> {
     for (const packing of old.entry?.packings ?? []) {
       const folder = this.#ledger.folders.get(packing.locator.serial);
       if (packing.state !== 'holds' || !folder?.isBackup || this.#ledger.folders.isClosed(folder)) continue;
       if (!this.#isTriedElsewhere(packing, old) || !(await this.#hasFile(packing))) continue;
-      if ((await old.wasSourceOf(packing)) === true) return folder;
+      if ((await old.wasSourceOf(packing)) ?? (await hasPackedMaterial(way, packing))) return folder;
     }
     return undefined;
   }
@@ -61,4 +63,10 @@ export class TriedBackups {
     });
     return files;
   }
+}
+
+/** An HMAC key that is switched off has neither a fingerprint nor a KCV, so its compared copy answers for it. */
+async function hasPackedMaterial({ on, copy }: Way, { by, source }: Arrival): Promise<boolean> {
+  if (on === undefined || copy === undefined || source === null) return false;
+  return (await hasMaterial(on.bound, copy, { fingerprint: source, salt: by.salt })) === true;
 }

@@ -16,7 +16,7 @@ export async function escrow(key: GoingKey): Promise<Answer> {
   const copy = await copyInEscrow(key);
   if (copy !== undefined) return met(stays.seen(copy.holder, 'an exportable copy of it'));
   // A key that can no longer be exported cannot reach the escrow device any more.
-  const backup = old.record.exportable ? undefined : await scene.backups.find(old);
+  const backup = old.record.exportable ? undefined : await scene.backups.find(old, way);
   if (backup !== undefined) return met(stays.triedBackup(backup));
   if (scene.escrows.some(({ bound }) => bound.settings.name === name))
     return open('no-escrow', `the escrow device ${name} has no exportable copy of it; run keyferry migrate`);

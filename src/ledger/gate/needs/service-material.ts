@@ -22,7 +22,7 @@ export async function serviceMaterial(key: GoingKey): Promise<Answer> {
   // No plan may import a key and retire it in one run.
   if (question.expected !== undefined) return stillNeeded(key, imported);
 
-  const backup = isImportedByThisRun(key) ? undefined : await scene.backups.find(old);
+  const backup = isImportedByThisRun(key) ? undefined : await scene.backups.find(old, way);
   if (backup !== undefined) return met(stays.triedBackup(backup));
   if (!scene.mayUseKeys) return hasRecordedCopy(key) ? met(stays.leftToRun()) : stillNeeded(key, imported);
   const copy = (await copyInEscrow(key)) ?? (await exportableCopy(search, way));

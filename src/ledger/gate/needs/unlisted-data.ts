@@ -91,8 +91,8 @@ function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundDevice):
 }
 
 /** Looks for a further copy that can read the old data, or can be exported for that. */
-async function readingCopy({ scene, stays, old, search }: GoingKey): Promise<Proof | undefined> {
-  const backup = await scene.backups.find(old);
+async function readingCopy({ scene, stays, old, search, way }: GoingKey): Promise<Proof | undefined> {
+  const backup = await scene.backups.find(old, way);
   if (backup !== undefined) return stays.triedBackup(backup);
   const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound));
   for await (const { holder, record } of copiesOf({ ...search, others, ignoresUsers: true })) {
