@@ -88,7 +88,9 @@ export function readHsm(stateDir: string): DeviceContents {
     const privateKey = privateKeyOf(object.material);
     const publicKey = createPublicKey(privateKey);
     const isCertified = certified.some((each) => each.equals(publicKey));
-    return [{ ...common, material: materialOf(privateKey), publicKey, isCertified }];
+    // A token can give an EC key CKA_DECRYPT and CKA_UNWRAP by default, although no mechanism uses them.
+    const uses = common.uses.filter((use) => use === 'sign' || privateKey.asymmetricKeyType !== 'ec');
+    return [{ ...common, uses, material: materialOf(privateKey), publicKey, isCertified }];
   });
   const objects = all
     .filter((object) => object.class === CKO.DATA)
