@@ -27,7 +27,7 @@ export const atStartOf = (file: string, head: string, statements: string): Repla
 export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the retirement takes a key with the same name for a copy',
-    replacements: [atStartOf(OLD_KEY, 'async compare(holder, candidate)', 'return { isSame: true };')],
+    replacements: [atStartOf(OLD_KEY, 'async compare(holder, candidate)', "return { isSame: true, method: 'kcv' };")],
     sequence: { theme: 'move', victim: 'aes', start: 1, steps: ['replace target', STEP_1] },
     violation: /^loss: payments-\w+ was switched off, although it has neither a copy/,
   },
@@ -40,7 +40,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
         'async compare(holder, candidate)',
         `const move = this.entry?.arrivals.find(({ source }) => source !== null);
          const planted = move && { fingerprint: move.source, salt: move.by.salt };
-         if (planted && (await hasMaterial(holder, candidate, planted))) return { isSame: true };`,
+         if (planted && (await hasMaterial(holder, candidate, planted))) return { isSame: true, method: 'kcv' };`,
       ),
     ],
     sequence: { theme: 'move', victim: 'hmac', start: 1, steps: ['replace source', STEP_1] },
