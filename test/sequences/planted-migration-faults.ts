@@ -110,8 +110,12 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'check reads the files of the original in a copy of the project',
-    // The manifest of the copy is a second protection.
-    replacements: [NO_MOVED_MANIFEST, NO_MANIFEST],
+    // The manifest of the copy is a second protection, both by its rows and by the records of its files.
+    replacements: [
+      NO_MOVED_MANIFEST,
+      NO_MANIFEST,
+      ['ledger/gate/files-by-record.js', 'ledger.migrations.flatMap(manifestsIn)', '[]'],
+    ],
     sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['project copy', 'write invoice old', 'check'] },
     violation: /^false-clearance: Only the old device reads[^\n]*\n[\s\S]*^project copy\n(?:.*\n)*write \w+ old/m,
   },
