@@ -106,3 +106,11 @@ test('a tried backup still counts for an HMAC key in AWS KMS after the key is sw
   for (const step of [1, 2]) await fixture.retire(0, step);
   expect((await fixture.json<CheckDocument>(0, 'check')).counts).toEqual({ same: 1 });
 });
+
+test('a copy does not count as the reader of a file whose format cannot be read', async () => {
+  const fixture = await moved();
+  fixture.write('deks.csv', `path,key\ndek,${KEY}\n`);
+  mkdirSync(join(fixture.dir, 'dek'));
+  fixture.describe(`deks: deks.csv\n${STATED}`);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit [1-8]: .*The listed file \S+dek/);
+});

@@ -3,10 +3,10 @@
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { orNull } from '../../errors/or-error.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
-import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import { readRegularFile, statIfThere, unreadableFile } from '../../storage/read-file.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
@@ -246,16 +246,19 @@ async function reads({ holder, record }: Copy, { path, algorithm }: ListedFile):
   const { ciphers, unwrap } = holder.description.capabilities;
   if (ciphers === undefined || usesIn(record.attributes, ['decrypt', 'unwrap']).length === 0) return false;
   // A CMS message names its algorithm itself, and so does a ciphertext of Vault.
-  if (algorithm === '') return !(await mayBeOfVault(path));
+  if (algorithm === '') return !(await isOfVault(path));
   const limit = Object.hasOwn(ciphers, algorithm) ? ciphers[algorithm as keyof typeof ciphers] : undefined;
   if (limit === undefined) return unwrap.includes(algorithm) || UNLISTED.includes(algorithm);
   return limit === null || Number((await statIfThere(path))?.size ?? 0) - TAG_BYTES <= limit;
 }
 
-async function mayBeOfVault(path: string): Promise<boolean> {
+async function isOfVault(path: string): Promise<boolean> {
   if ((await statIfThere(path)) === null) return false;
-  const head = orNull(() => readRegularFile(path, 16));
-  return head === null || head.toString('latin1').startsWith('vault:v');
+  try {
+    return readRegularFile(path, 16).toString('latin1').startsWith('vault:v');
+  } catch (cause) {
+    throw cause instanceof KeyferryError ? cause : unreadableFile(path, 'The listed file', cause);
+  }
 }
 
 /** Says how a file gets its new key. */
