@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { count } from '../encoding/quantities.ts';
+import { count, time } from '../encoding/quantities.ts';
 import { targetKeyOf } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { isEscrow } from '../plan-model/model.ts';
@@ -17,7 +17,7 @@ import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
 import type { Overview } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
-import { attention, pageLines, signatureLines, table, time } from './page.ts';
+import { attention, pageLines, signatureLines, table } from './page.ts';
 import { outcomeOf, overridesOf, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */

@@ -4,17 +4,16 @@
  */
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
-import { count, keys } from '../encoding/quantities.ts';
+import { count, dayOf, keys, time } from '../encoding/quantities.ts';
 import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Opener } from '../ledger/folders.ts';
-import { dayOf, retirementOf } from '../ledger/gate/waiting-time.ts';
+import { retirementOf } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { FilePlace, ListedFile } from '../ledger/listed-files.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from '../ledger/places.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Concern, KnownRuns } from './overview.ts';
-import { time } from './page.ts';
 import { type RunRecord, retryable } from './run-record.ts';
 import {
   checkOf,

@@ -2,7 +2,7 @@
  * Creates the files for the evidence of a whole migration: the overview, the last check of each old device, and the
  * files of every run. It also says plainly what the checks do not prove.
  */
-import { count, keys } from '../encoding/quantities.ts';
+import { count, keys, time } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { CheckSummary } from '../ledger/ledger.ts';
 import { readRecord, recordPaths } from '../ledger/records.ts';
@@ -12,7 +12,6 @@ import { type CheckRow, checkJson, checkReport, checkRow } from './check-report.
 import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
 import { type KnownRuns, overviewOf } from './overview.ts';
 import { overviewJson } from './overview-parts.ts';
-import { time } from './page.ts';
 import { lastWorkOf, type RunRecord } from './run-record.ts';
 
 /** Sentences for the screen, for VERIFY.txt and for the JSON record. */

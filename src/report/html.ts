@@ -1,7 +1,7 @@
 /** Writes the record of a run as an HTML page for people: what happened, what needs attention, and every key. */
 
 import { createHash } from 'node:crypto';
-import { count, keys } from '../encoding/quantities.ts';
+import { count, keys, time } from '../encoding/quantities.ts';
 import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
@@ -36,7 +36,6 @@ import {
   pageLines,
   signatureLines,
   table,
-  time,
   withoutOwnName,
 } from './page.ts';
 import {

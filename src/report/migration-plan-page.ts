@@ -3,7 +3,7 @@
  * what will happen, what cannot be undone, what needs consent, and what stays behind. Then each object has one row.
  */
 
-import { count, quantity } from '../encoding/quantities.ts';
+import { count, quantity, time } from '../encoding/quantities.ts';
 import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { finalSentences, notableDifferences } from '../plan/highlights.ts';
@@ -14,7 +14,7 @@ import { simulatedNote } from './html.ts';
 import { PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { FATES, type Fate, type ObjectLine, objectLines, wordsOf } from './migration-plan-lines.ts';
-import { facts, pageLines, signatureLines, table, time } from './page.ts';
+import { facts, pageLines, signatureLines, table } from './page.ts';
 import { stepsOf } from './plan-page.ts';
 
 const STYLES: Readonly<Record<Fate, string>> = {

@@ -1,21 +1,14 @@
 /** Creates the first part of the page of a whole migration, for readers who will not read the rest. */
-import { count, keys } from '../encoding/quantities.ts';
+import { count, keys, time } from '../encoding/quantities.ts';
 import { namesAndMore } from '../encoding/wording.ts';
-import { isOff, type KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { Places } from '../ledger/places.ts';
-import { addTo } from '../lists-by-key.ts';
-import { namedKey } from '../plan-model/key-list.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { html, type Markup } from './markup.ts';
+import type { Milestones } from './milestones.ts';
 import type { Overview } from './overview.ts';
-import { table, time } from './page.ts';
+import { table } from './page.ts';
 import type { RunRecord } from './run-record.ts';
 
-/** The number of objects that have reached each stage. An object also counts for the stages that it has passed. */
-export type Stages = Readonly<Record<keyof typeof STAGES, number>>;
-
-const STAGES = {
+const MILESTONES = {
   arrived: ['Moved or replaced', 'with a copy or a successor on the target'],
   finished: ['Data and certificates', 'with no known data or certificate outstanding'],
   decryptOnly: ['Stopped encrypting', 'no longer able to encrypt or sign on the old device'],
@@ -23,33 +16,13 @@ const STAGES = {
   destroyed: ['Destroyed', 'deleted from the old device'],
 } as const;
 
-export function stagesOf(places: Places, ledger: Ledger): Stages {
-  const copied = places.objects.filter(({ place }) => place === 'moved').length;
-  const arrived = places.keys.filter(({ arrival, place }) => arrival !== null && place !== 'needsAttention');
-  // The place does not show what was still open when a key was destroyed or left behind.
-  const finished = arrived.filter(({ entry, arrival, place }) => {
-    if (place === 'otherFormat') return false;
-    const lacksCertificate = arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing;
-    return !lacksCertificate && ledger.openDataOf(entry) === null && !ledger.awaitsTrust(entry);
-  });
-  const destroyedOr = (isMeant: (entry: KeyEntry) => boolean): number =>
-    places.keys.filter(({ entry }) => entry.destroyed !== undefined || isMeant(entry)).length;
-  return {
-    arrived: arrived.length + copied,
-    finished: finished.length + copied,
-    decryptOnly: destroyedOr(({ isSwitchedOff }) => isSwitchedOff),
-    switchedOff: destroyedOr(({ decryption }) => isOff(decryption)),
-    destroyed: destroyedOr(() => false),
-  };
-}
-
 const totalOf = ({ total, places }: Overview): string => keys(total, places.objects.length === 0 ? 'key' : 'object');
 
 /** Returns one sentence. Its second half names the worst open point, and tells of progress only if there is none. */
 export function headlineOf(overview: Overview): string {
-  const { total, stages, counts, places, concerns, sentence } = overview;
+  const { total, milestones, counts, places, concerns, sentence } = overview;
   if (total === 0) return sentence.replaceAll('. ', ', and ');
-  const { arrived, finished, decryptOnly, switchedOff, destroyed } = stages;
+  const { arrived, finished, decryptOnly, switchedOff, destroyed } = milestones;
   const hasSuccessors = places.keys.some(({ arrival }) => arrival === 'replaced');
   const lost = places.keys.filter(({ entry, arrival }) => entry.destroyed !== undefined && arrival === null).length;
   const failed = counts.needsAttention;
@@ -74,11 +47,11 @@ export function headlineOf(overview: Overview): string {
 }
 
 export function stagesPicture(overview: Overview): Markup {
-  const { total, stages, sentence, places } = overview;
+  const { total, milestones, sentence, places } = overview;
   if (total === 0) return html``;
-  const cards = (Object.keys(STAGES) as (keyof Stages)[]).map((stage) => {
-    const [name, meaning] = STAGES[stage];
-    const many = stages[stage];
+  const cards = (Object.keys(MILESTONES) as (keyof Milestones)[]).map((milestone) => {
+    const [name, meaning] = MILESTONES[milestone];
+    const many = milestones[milestone];
     // One missing key among thousands must not look like a full bar, nor one finished key like an empty one.
     const width = many === 0 || many === total ? (100 * many) / total : 3 + (94 * many) / total;
     return html`<li><b>${name}</b> <strong>${count(many)}</strong> <svg viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true"><rect class="${many === total ? 'moved' : 'already-there'}" width="${width.toFixed(1)}" height="1"/></svg> <span class="soft">${meaning}</span></li>`;
@@ -87,39 +60,6 @@ export function stagesPicture(overview: Overview): Markup {
   return html`<p class="soft">Each bar stands for all ${totalOf(overview)}.${others}</p>
 <ol class="stages">${cards}</ol>
 <p>${sentence === headlineOf(overview) ? '' : sentence}</p>`;
-}
-
-/** The operator gives these assurances before a replaced key may be deleted. keyferry cannot verify them. */
-export interface Assurances {
-  /** Maps each statement about unlisted data to the time when a run recorded it, or to null if no run has. */
-  readonly statements: ReadonlyMap<string, number | null>;
-  /** The number of keys whose applications use the successor, according to `migrate --cut-over`. */
-  readonly cutOvers: number;
-  /** Maps each statement about trust to the names of the signing keys for which the gate has accepted it. */
-  readonly trust: ReadonlyMap<string, readonly string[]>;
-}
-
-export function assurancesOf(places: Places, ledger: Ledger): Assurances {
-  const statements = new Map<string, number | null>();
-  let cutOvers = 0;
-  const trust = new Map<string, string[]>();
-  for (const { entry, arrival } of places.keys) {
-    const trusted = acceptedTrust(entry, ledger);
-    if (trusted !== undefined) addTo(trust, trusted, entry.label || `id ${entry.locator.id}`);
-    if (arrival !== 'replaced' && !entry.hasOtherFormat) continue;
-    if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
-    const { text: recorded = null, at = 0 } = entry.statement ?? {};
-    if (recorded !== null) statements.set(recorded, Math.max(at, statements.get(recorded) ?? 0));
-    const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
-    if (current !== null && !statements.has(current)) statements.set(current, null);
-  }
-  return { statements, cutOvers, trust };
-}
-
-function acceptedTrust(entry: KeyEntry, ledger: Ledger): string | undefined {
-  if (entry.locator.class !== 'private' || entry.successor === undefined || ledger.awaitsTrust(entry)) return undefined;
-  // A destruction that an earlier release has planned records no statement, although its gate has read one.
-  return entry.trust?.statement ?? (entry.destroyed && ledger.trustIn(namedKey(entry))[0]?.text);
 }
 
 const NAMED_SIGNERS = 100;

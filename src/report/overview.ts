@@ -2,15 +2,14 @@
  * Shows the ledger as the state of a whole migration: how many objects are where, what needs attention, and which
  * command comes next. All screens and pages take these facts from here, so that they agree.
  */
-import { count, keys } from '../encoding/quantities.ts';
+import { count, dayOf, keys, time } from '../encoding/quantities.ts';
 import { isOff } from '../ledger/entry.ts';
-import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type Place, type Places, placesIn } from '../ledger/places.ts';
 import { concernsOf } from './concerns.ts';
-import { type Assurances, assurancesOf, type Stages, stagesOf } from './migration-summary.ts';
+import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
 import { nextStep } from './next-step.ts';
-import { time } from './page.ts';
 import type { RunRecord } from './run-record.ts';
 import { checkOf } from './suggested-commands.ts';
 
@@ -69,7 +68,7 @@ export interface Overview {
   /** The number of objects on the old devices, with those that runs have destroyed. */
   readonly total: number;
   readonly counts: Readonly<Record<Place, number>>;
-  readonly stages: Stages;
+  readonly milestones: Milestones;
   readonly assurances: Assurances;
   readonly sentence: string;
   /** Says how old the facts are, and what the last check has found. No overview clears a device. */
@@ -118,7 +117,7 @@ export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledge
   return {
     total,
     counts,
-    stages: stagesOf(places, runs.ledger),
+    milestones: milestonesOf(places, runs.ledger),
     assurances: assurancesOf(places, runs.ledger),
     sentence:
       [...keySentences(places, total, counts, days), ...fileSentences(runs.ledger)].join(' ') ||

@@ -16,9 +16,6 @@ export const PAGE_START = '<!doctype html>\n<html lang="en" data-by="keyferry">'
 
 export const NOT_RECORDED = 'not recorded';
 
-/** Formats a time in UTC, because people in other time zones may read the page, also years later. */
-export const time = (at: number): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
-
 export const labelOf = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
   source.kind === 'key' ? shownLabel(source.record) : label;
 

@@ -6,7 +6,7 @@
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
 import type { TrialMemory } from '../plan/trials.ts';
-import type { DevicePool } from './device-pool.ts';
+import { DEFAULT_SESSIONS, DevicePool } from './device-pool.ts';
 
 export interface Caller {
   /** The variables that devices files and inputs can name. */
@@ -54,6 +54,26 @@ export interface SessionOptions {
   /** The address of a database. */
   readonly journal?: string;
   readonly retryPin: boolean;
+}
+
+/**
+ * Gives `work` a caller with a pool, and closes its devices afterwards, also after a failure or an interruption. If the
+ * caller has a pool already, `work` shares it.
+ */
+export async function withDevicePool<Own extends Caller, Result>(
+  caller: Own,
+  { concurrency = 0 }: { readonly concurrency?: number | undefined },
+  work: (caller: Own) => Promise<Result>,
+): Promise<Result> {
+  if (caller.pool !== undefined) return await work(caller);
+  const pool = new DevicePool(Math.max(DEFAULT_SESSIONS, concurrency));
+  const release = caller.onInterrupt(() => pool.close());
+  try {
+    return await work({ ...caller, pool });
+  } finally {
+    await pool.close();
+    release();
+  }
 }
 
 /** Shows how many items were checked while a view reads them. The display ends before the view prints its result. */

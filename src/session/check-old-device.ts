@@ -20,7 +20,7 @@ import type { ExplainedObject } from '../report/documents.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from '../workflows/checks/check-device.ts';
 import type { Caller, SessionOptions } from './caller.ts';
-import { withDevicePool } from './device-pool.ts';
+import { withDevicePool } from './caller.ts';
 import { folderOpener } from './folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from './open-devices.ts';
 import { withEscrows } from './open-escrows.ts';

@@ -11,7 +11,6 @@ import { methodsOf } from '../device/kit/device-methods.ts';
 import { isConstantSerial, withoutTag } from '../device/serial-numbers.ts';
 import { Interruption } from '../errors/interruption.ts';
 import type { Secret } from '../keys/secret.ts';
-import type { Caller } from './caller.ts';
 
 /** No shipped playbook uses more. A device opens a session only when a call needs it, and may allow fewer. */
 export const DEFAULT_SESSIONS = 64;
@@ -136,23 +135,3 @@ export class DevicePool {
 
 /** Two devices files can have different devices with one name, and a file can change between two parts. */
 const placeOf = (settings: DeviceSettings): string => JSON.stringify(settings);
-
-/**
- * Gives `work` a caller with a pool, and closes its devices afterwards, also after a failure or an interruption. If the
- * caller has a pool already, `work` shares it.
- */
-export async function withDevicePool<Own extends Caller, Result>(
-  caller: Own,
-  { concurrency = 0 }: { readonly concurrency?: number | undefined },
-  work: (caller: Own) => Promise<Result>,
-): Promise<Result> {
-  if (caller.pool !== undefined) return await work(caller);
-  const pool = new DevicePool(Math.max(DEFAULT_SESSIONS, concurrency));
-  const release = caller.onInterrupt(() => pool.close());
-  try {
-    return await work({ ...caller, pool });
-  } finally {
-    await pool.close();
-    release();
-  }
-}

@@ -6,13 +6,13 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { PKCS11_ADAPTERS } from '../device/adapter.ts';
-import { keys as counted } from '../encoding/quantities.ts';
+import { keys as counted, dayOf } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import { ENCRYPTING, type Locator } from '../keys/key-record.ts';
 import type { Choices } from '../ledger/current-migration.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
-import { DAY_MS, dayOf, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { type PlacedKey, type Places, placesIn } from '../ledger/places.ts';

@@ -5,8 +5,8 @@
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { arrivalsByRun, newestComparable } from '../../session/arrived-items.ts';
+import { withDevicePool } from '../../session/caller.ts';
 import { aroundRun, type VerifyOptions, withComparison } from '../../session/compare-run.ts';
-import { withDevicePool } from '../../session/device-pool.ts';
 import { findRun } from '../../session/find-run.ts';
 import { knownRuns } from '../../session/read-ledger.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';

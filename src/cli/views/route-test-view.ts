@@ -1,12 +1,13 @@
 /** Shows the test of two devices: each kind of key when it ends, and the page that operators can send on. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import { time } from '../../encoding/quantities.ts';
 import type { Trial } from '../../keys/trial.ts';
 import { weakPartsOf } from '../../keys/wrap-mechanism.ts';
 import type { KindResult } from '../../plan/route-test.ts';
 import { obstacleInWords } from '../../plan-model/trial-sentences.ts';
 import { html } from '../../report/markup.ts';
-import { PAGE_START, pageHead, table, time } from '../../report/page.ts';
+import { PAGE_START, pageHead, table } from '../../report/page.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import { deviceFacts, PAGE_FOOTER } from './device-test-view.ts';

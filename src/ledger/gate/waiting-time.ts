@@ -3,6 +3,7 @@
  * time is counted from the run that switched off decryption.
  */
 import type { RetirementVerdict } from '../../device/built-in/connection.ts';
+import { dayOf } from '../../encoding/quantities.ts';
 import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
 import { isOff, type KeyEntry, type SwitchOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
@@ -11,8 +12,6 @@ export const DAY_MS = 86_400_000;
 
 /** The default of retire-keys-3-destroy. */
 export const WAITING_DAYS = 30;
-
-export const dayOf = (at: number): string => new Date(at).toISOString().slice(0, 10);
 
 /** Undefined if no run has switched off the decryption of the key, or if that was rolled back. */
 export function retirementOf({

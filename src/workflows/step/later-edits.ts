@@ -2,9 +2,11 @@
  * Compares a run with its migration as it is now. An edit can take an item away from a run, and never adds work. Each
  * function returns the end of a sentence about the item, or null if the run may go on with it.
  */
+
+import { dayOf } from '../../encoding/quantities.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
-import { DAY_MS, dayOf, retirementOf } from '../../ledger/gate/waiting-time.ts';
+import { DAY_MS, retirementOf } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
