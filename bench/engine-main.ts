@@ -11,7 +11,7 @@ import { makePlan } from '../src/plan/make-plan.ts';
 import { usableMechanisms } from '../src/plan/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
 import { loadPlaybook } from '../src/playbook/parse-playbook.ts';
-import { loadAdapters } from '../src/session/registry.ts';
+import { loadAdapters } from '../src/session/project/registry.ts';
 import { delayOptimisation, limitHeapGrowth } from '../src/v8-settings.ts';
 import { startRun } from '../src/workflows/engine.ts';
 import { fillSource, openEngineDevices, routeOf } from './engine-devices.ts';

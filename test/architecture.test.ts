@@ -37,7 +37,7 @@ const EXCEPTIONS: ArchitectureExceptions = {
     'src/journal/postgres/connect.ts': 'the PostgreSQL client reads its settings from the environment, like psql',
     'src/journal/postgres/password.ts': 'the PostgreSQL client reads its password from the environment, like psql',
   },
-  vendorNames: { 'src/session/registry.ts': 'the list of all adapters' },
+  vendorNames: { 'src/session/project/registry.ts': 'the list of all adapters' },
 };
 
 function sources(folder: string): Map<string, string> {

@@ -125,7 +125,7 @@ describe('the search for imports', () => {
   });
 
   it.each([
-    ['src/session/registry.ts', true],
+    ['src/session/project/registry.ts', true],
     ['src/cli/commands/run.ts', true],
     ['yaml', true],
     ['src/cli/main-commands.ts', false],

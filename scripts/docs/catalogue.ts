@@ -2,9 +2,9 @@
 import { fileURLToPath } from 'node:url';
 import { groupBy } from '../../src/lists-by-key.ts';
 import type { InputSpec, Playbook } from '../../src/playbook/model.ts';
-import { readPlaybook } from '../../src/session/named-playbook.ts';
 import { packagedPlaybook } from '../../src/session/package-files.ts';
-import { playbooksByJob } from '../../src/session/playbook-jobs.ts';
+import { readPlaybook } from '../../src/session/project/named-playbook.ts';
+import { playbooksByJob } from '../../src/session/project/playbook-jobs.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { cell, sentence } from './shape-table.ts';
 

@@ -91,7 +91,7 @@ const WITHOUT_PROJECT = ['init', 'demo', 'worker', 'device-host', 'completion', 
 
 /** Points the default paths at the folder of the migration. If people type one of these paths, the others stay. */
 async function enterProject(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { findProject } = await import('../session/find-project.ts');
+  const { findProject } = await import('../session/project/find-project.ts');
   const defaults = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
   const paths = ['devices', 'home', 'migration'] as const;
   const folder = findProject(defaults, { isOnlyHere: paths.some((name) => isTyped(command, name)) });

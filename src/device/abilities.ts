@@ -120,7 +120,7 @@ export interface TriesRoutes {
 
 export const triesRoutes = (device: Partial<TriesRoutes>): device is TriesRoutes => device.trialPair !== undefined;
 
-/** Lets all parts of a command use one login. See src/session/device-pool.ts. */
+/** Lets all parts of a command use one login. See src/session/devices/device-pool.ts. */
 export interface StaysOpen {
   /**
    * Forgets all that was read about objects, and the state and session objects of a run, as if the device had just been

@@ -1,6 +1,6 @@
 /**
  * A migration as its file and its lists say it now. Runs only tell what has happened, so the gate learns from here what
- * people have written down since. session/read-migration.ts finds and reads the files.
+ * people have written down since. session/project/read-migration.ts finds and reads the files.
  */
 import type { Locator, NewName } from '../keys/key-record.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';

@@ -3,7 +3,7 @@ import { Interruption } from '../errors/interruption.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Secret } from '../keys/secret.ts';
 import type { Caller } from '../session/caller.ts';
-import type { Follow } from '../session/start-run.ts';
+import type { Follow } from '../session/runs/start-run.ts';
 import { forLibrary } from './library-hints.ts';
 import type { CallOptions, Progress, SessionSettings } from './session.ts';
 

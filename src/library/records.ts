@@ -10,11 +10,11 @@ import { type RequestOptions, requestSignatures, signPlan } from '../migration/p
 import { namedMigrationPlan } from '../plan/migration-plan-file.ts';
 import { migrationOf } from '../plan-model/model.ts';
 import { mayStillSign } from '../report/approval-json.ts';
-import { approveRun, submissionOf } from '../session/approve-run.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { findRun, runsIn } from '../session/find-run.ts';
-import { recordOf } from '../session/read-run.ts';
-import { requestApprovals } from '../session/request-approvals.ts';
+import { findRun, runsIn } from '../session/project/find-run.ts';
+import { recordOf } from '../session/project/read-run.ts';
+import { approveRun, submissionOf } from '../session/runs/approve-run.ts';
+import { requestApprovals } from '../session/runs/request-approvals.ts';
 import type { ApprovalOutcome, ApprovalStatement, EvidenceOptions, EvidenceOutcome, ListedRun } from './session.ts';
 
 export async function statementsFor(subject: string, options: RequestOptions): Promise<readonly ApprovalStatement[]> {
@@ -56,7 +56,7 @@ export async function evidenceOf(caller: Caller, home: string, given: EvidenceOp
   const key = signingKey(given.key);
   const run = given.run === undefined ? null : await findRun(home, given.run);
   const folder = resolve(given.out);
-  const { writeEvidence } = await import('../session/write-evidence.ts');
+  const { writeEvidence } = await import('../migration/evidence/write-evidence.ts');
   const state = await writeEvidence(caller, { home, folder, run, key });
   return {
     folder,

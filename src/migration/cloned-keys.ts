@@ -8,7 +8,7 @@ import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { type Migration, STAGES } from '../playbook/migration-file.ts';
-import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
+import { replacingStage, type SurveyedKey } from './survey/survey.ts';
 
 export function cloningNotes(migration: Migration, keys: readonly SurveyedKey[]): readonly string[] {
   const cloned = keys.filter(({ route }) => route === 'clone');

@@ -6,7 +6,7 @@ import { canReadData, locatorName } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
-import { ledgerIn } from '../session/read-ledger.ts';
+import { ledgerIn } from '../session/project/read-ledger.ts';
 import type { SeenVersions } from './key-versions.ts';
 import type { OpenMigration } from './progress.ts';
 

@@ -16,9 +16,7 @@ import type { Listing } from '../plan-model/key-list.ts';
 import { STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';
-import { ledgerIn } from '../session/read-ledger.ts';
-import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
-import { surveyDevice } from '../survey/survey-device.ts';
+import { ledgerIn } from '../session/project/read-ledger.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
@@ -26,6 +24,8 @@ import { lateCorrections } from './late-corrections.ts';
 import { listedIn } from './listed-objects.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { type Explained, givenInputs, planStage, playbookOf, type Stage } from './stage.ts';
+import { replacingStage, type SurveyedKey } from './survey/survey.ts';
+import { surveyDevice } from './survey/survey-device.ts';
 
 export interface FoundStages {
   readonly stages: readonly Stage[];

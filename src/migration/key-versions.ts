@@ -5,8 +5,8 @@ import type { KeyView } from '../ledger/entry.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { routesBetween } from '../playbook/shipped.ts';
-import { replacingStage } from '../survey/survey.ts';
 import type { OpenMigration } from './progress.ts';
+import { replacingStage } from './survey/survey.ts';
 
 type IsChosen = (key: KeyRecord) => boolean;
 

@@ -5,7 +5,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { listedKeys } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
-import { deviceOpener, withOpenDevice } from '../session/open-devices.ts';
+import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import type { OpenMigration } from './progress.ts';
 
 type LoneObject = Pick<OtherObject, 'kind' | 'id' | 'label'>;

@@ -13,17 +13,17 @@ import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { isConverting, isRetiring, type StageName } from '../playbook/migration-file.ts';
-import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument } from '../report/documents.ts';
-import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { withDevicePool } from '../session/caller.ts';
-import { checkOldDevice } from '../session/check-old-device.ts';
-import { ledgerIn } from '../session/read-ledger.ts';
-import type { EarlierPlan } from '../session/ready-run.ts';
-import type { Follow } from '../session/start-run.ts';
+import { ledgerIn } from '../session/project/read-ledger.ts';
+import type { EarlierPlan } from '../session/runs/ready-run.ts';
+import type { Follow } from '../session/runs/start-run.ts';
+import { isOver } from '../standing/run-record.ts';
 import { fileError } from '../storage/write-file.ts';
-import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import type { CheckedObject } from './check/check-device.ts';
+import { checkOldDevice } from './check/check-old-device.ts';
+import { checkJson } from './check/check-report.ts';
 import { fileStages, findKeyStages, isBetweenTokens, otherStages } from './find-stages.ts';
 import {
   type MigrationResult,

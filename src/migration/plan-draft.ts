@@ -24,16 +24,16 @@ import {
 import { type Plan, type PlanItem, summaryOf } from '../plan-model/model.ts';
 import { inputsOf, isConverting } from '../playbook/migration-file.ts';
 import type { MigrationDocument, StageDocument } from '../report/documents.ts';
-import { deviceOpener, withOpenDevice } from '../session/open-devices.ts';
+import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import { packageVersion } from '../session/package-files.ts';
-import { readDevices } from '../session/read-devices.ts';
-import type { SurveyedKey } from '../survey/survey.ts';
+import { readDevices } from '../session/project/read-devices.ts';
 import { isBetweenTokens } from './find-stages.ts';
 import { isChosenBy, versionsAlong } from './key-versions.ts';
 import { loneObjects } from './listed-objects.ts';
 import type { OpenMigration } from './progress.ts';
 import { sharingStage } from './sharing.ts';
 import { planStage, type Stage, stageDocument } from './stage.ts';
+import type { SurveyedKey } from './survey/survey.ts';
 
 const leftBy = ({ by, reason }: Decision): string => `${by} leaves it behind: ${reason}`;
 

@@ -22,9 +22,9 @@ import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { PlanApprovalDocument } from '../report/documents.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { SessionOptions } from '../session/caller.ts';
-import { runsIn } from '../session/find-run.ts';
-import { readDevices } from '../session/read-devices.ts';
-import { recordOf } from '../session/read-run.ts';
+import { runsIn } from '../session/project/find-run.ts';
+import { readDevices } from '../session/project/read-devices.ts';
+import { recordOf } from '../session/project/read-run.ts';
 
 /** Change boards meet once a week. */
 const DEFAULT_DAYS = 7;

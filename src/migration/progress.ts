@@ -15,17 +15,17 @@ import { readMigration, refuseTrustInput, STAGES, type StageName } from '../play
 import { routesBetween } from '../playbook/shipped.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
-import { isOver, readRunRecord } from '../report/run-record.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
-import { continueRun } from '../session/continue-run.ts';
-import { runsIn } from '../session/find-run.ts';
-import { namedDevice } from '../session/open-devices.ts';
-import { readDevices } from '../session/read-devices.ts';
-import { recordMigration } from '../session/read-migration.ts';
-import { readRun, recordOf } from '../session/read-run.ts';
-import { keyListOf } from '../session/ready-run.ts';
-import type { Follow } from '../session/start-run.ts';
+import { namedDevice } from '../session/devices/open-devices.ts';
+import { runsIn } from '../session/project/find-run.ts';
+import { readDevices } from '../session/project/read-devices.ts';
+import { recordMigration } from '../session/project/read-migration.ts';
+import { readRun, recordOf } from '../session/project/read-run.ts';
+import { continueRun } from '../session/runs/continue-run.ts';
+import { keyListOf } from '../session/runs/ready-run.ts';
+import type { Follow } from '../session/runs/start-run.ts';
+import { isOver, readRunRecord } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { givenInputs, type MigrationOptions, playbookOf, type Work } from './stage.ts';
 

@@ -13,13 +13,13 @@ import { FINDINGS } from '../ledger/gate/findings.ts';
 import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { checkJson } from '../report/check-report.ts';
 import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
-import { isOver } from '../report/run-record.ts';
 import type { Caller } from '../session/caller.ts';
 import { withDevicePool } from '../session/caller.ts';
-import { checkOldDevice } from '../session/check-old-device.ts';
-import { ledgerIn } from '../session/read-ledger.ts';
+import { ledgerIn } from '../session/project/read-ledger.ts';
+import { isOver } from '../standing/run-record.ts';
+import { checkOldDevice } from './check/check-old-device.ts';
+import { checkJson } from './check/check-report.ts';
 import { listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
 import {

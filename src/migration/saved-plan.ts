@@ -21,14 +21,14 @@ import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-mode
 import { type Plan, releaseItems } from '../plan-model/model.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Wait } from '../report/documents.ts';
-import { pinnedPlaybook } from '../session/bound-playbook.ts';
-import { expectDigest } from '../session/ready-run.ts';
-import type { SurveyedKey } from '../survey/survey.ts';
-import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
+import { expectDigest } from '../session/runs/ready-run.ts';
+import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { UNLISTED } from './progress.ts';
 import { keysOfUsers, sharingStage } from './sharing.ts';
 import { type Explained, type MigrationOptions, requireKeepsKeys, type Stage, type Work } from './stage.ts';
+import type { SurveyedKey } from './survey/survey.ts';
 
 /** A list with thousands of changed rows has one cause, which the first rows show. */
 const MAX_CHANGES = 10;

@@ -2,7 +2,7 @@
 import { usersIn } from '../keys/allowed-losses.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
-import type { CheckedObject } from '../workflows/checks/check-device.ts';
+import type { CheckedObject } from './check/check-device.ts';
 import { chosenKeys } from './progress.ts';
 import { playbookOf, type Stage, type Work } from './stage.ts';
 

@@ -19,12 +19,12 @@ import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '..
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
-import { bindPlaybook } from '../session/bound-playbook.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { editedCopies, readPlaybook } from '../session/named-playbook.ts';
-import { adaptersNamed } from '../session/read-devices.ts';
-import { type EarlierPlan, planFor, withNewPlan } from '../session/ready-run.ts';
-import { type Follow, start } from '../session/start-run.ts';
+import { editedCopies, readPlaybook } from '../session/project/named-playbook.ts';
+import { adaptersNamed } from '../session/project/read-devices.ts';
+import { bindPlaybook } from '../session/runs/bound-playbook.ts';
+import { type EarlierPlan, planFor, withNewPlan } from '../session/runs/ready-run.ts';
+import { type Follow, start } from '../session/runs/start-run.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import type { EscrowGaps } from './escrow-gaps.ts';
 

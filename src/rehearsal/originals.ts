@@ -10,7 +10,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { deviceOpener, openDevices } from '../session/open-devices.ts';
+import { deviceOpener, openDevices } from '../session/devices/open-devices.ts';
 import { readComparableKeys } from './comparable-keys.ts';
 
 /** More sessions than any run uses, so that the simulated devices get the limits of the real ones. */

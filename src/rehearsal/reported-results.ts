@@ -5,8 +5,8 @@
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, readable } from '../keys/key-record.ts';
 import { outcomeWord } from '../plan-model/work.ts';
-import { outcomeOf, type RunRecord, readRunRecord, targetOf } from '../report/run-record.ts';
-import { readRun } from '../session/read-run.ts';
+import { readRun } from '../session/project/read-run.ts';
+import { outcomeOf, type RunRecord, readRunRecord, targetOf } from '../standing/run-record.ts';
 import type { DeviceKeys } from './end-state.ts';
 
 interface Result {

@@ -7,7 +7,7 @@ import { createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { currentApprovals, isUnsigned, readApprovals, recordApproval } from '../approvals/state.ts';
 import { statementText } from '../approvals/statement.ts';
 import { approverKey } from '../keys/signing-key.ts';
-import { annotateRun } from '../session/read-run.ts';
+import { annotateRun } from '../session/project/read-run.ts';
 
 /** Returns false if the run waits for no signature that an approver could give. */
 export async function signRequests(

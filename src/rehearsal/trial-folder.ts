@@ -9,9 +9,9 @@ import type { DeviceDescription, DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { newKeyPair } from '../keys/new-key-pair.ts';
 import type { DevicesFile } from '../playbook/devices-file.ts';
-import { readDevicesFile } from '../session/read-devices.ts';
-import { driverOf } from '../session/registry.ts';
-import { DEVICES_FILE } from '../session/starter.ts';
+import { readDevicesFile } from '../session/project/read-devices.ts';
+import { driverOf } from '../session/project/registry.ts';
+import { DEVICES_FILE } from '../session/project/starter.ts';
 
 /** The faults of a trial are chosen to fit these devices and their number of keys. */
 export interface RehearsedKeys {

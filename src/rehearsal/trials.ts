@@ -4,10 +4,10 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isOver, retryable } from '../report/run-record.ts';
 import type { SessionOptions } from '../session/caller.ts';
-import { runsIn } from '../session/find-run.ts';
+import { runsIn } from '../session/project/find-run.ts';
 import { seededRandom } from '../simulators/planned-faults.ts';
+import { isOver, retryable } from '../standing/run-record.ts';
 import { freshFolder } from '../storage/write-file.ts';
 import { type DeviceKeys, deviations, repeatedArrivals } from './end-state.ts';
 import { changedResults, falseResults, type RunResults, readResults } from './reported-results.ts';

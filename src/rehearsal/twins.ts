@@ -4,8 +4,8 @@ import type { TwinBuilder, TwinCopy, TwinDevice, TwinKey } from '../device/twin.
 import { type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { listedRecord } from '../plan-model/digest.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { deviceOpener, type OpenedDevices, openDevices } from '../session/open-devices.ts';
-import { readDevicesFile } from '../session/read-devices.ts';
+import { deviceOpener, type OpenedDevices, openDevices } from '../session/devices/open-devices.ts';
+import { readDevicesFile } from '../session/project/read-devices.ts';
 import { RandomKeys } from '../simulators/random-keys.ts';
 import { TwinCertificates } from '../simulators/twin-certificates.ts';
 import { type Original, SESSIONS } from './originals.ts';

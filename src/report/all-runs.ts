@@ -8,6 +8,8 @@ import { count, time } from '../encoding/quantities.ts';
 import { targetKeyOf } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { isEscrow } from '../plan-model/model.ts';
+import type { Overview } from '../standing/overview.ts';
+import { outcomeOf, overridesOf, type RunRecord } from '../standing/run-record.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
@@ -15,10 +17,8 @@ import { type LatestItem, LatestItems } from './latest-items.ts';
 import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
 import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
-import type { Overview } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import { attention, pageLines, signatureLines, table } from './page.ts';
-import { outcomeOf, overridesOf, type RunRecord } from './run-record.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {

@@ -2,8 +2,9 @@
  * Draws the charts of the HTML report as SVG: a bar with the number of keys in each state, and the progress of the run
  * over time.
  */
+
+import type { RunRecord } from '../standing/run-record.ts';
 import { html, type Markup } from './markup.ts';
-import type { RunRecord } from './run-record.ts';
 
 export interface Share {
   readonly name: string;

@@ -6,7 +6,7 @@
 import type { StoredItem } from '../journal/journal.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import { type RunRecord, targetOf } from './run-record.ts';
+import { type RunRecord, targetOf } from '../standing/run-record.ts';
 import { targetUri } from './target-uri.ts';
 
 /** Maps the heading of each column to the function that reads its cell. The columns are in this order. */

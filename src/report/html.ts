@@ -21,11 +21,22 @@ import {
   TRIAL,
   workOf,
 } from '../plan-model/work.ts';
+import { type Overview, overviewOf } from '../standing/overview.ts';
+import {
+  isOver,
+  machineEvents,
+  nothingLeft,
+  outcomeOf,
+  overridesOf,
+  type RunRecord,
+  targetOf,
+  verificationsOf,
+  type WorkSession,
+} from '../standing/run-record.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { type Overview, overviewOf } from './overview.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import {
   attention,
@@ -38,17 +49,6 @@ import {
   table,
   withoutOwnName,
 } from './page.ts';
-import {
-  isOver,
-  machineEvents,
-  nothingLeft,
-  outcomeOf,
-  overridesOf,
-  type RunRecord,
-  targetOf,
-  verificationsOf,
-  type WorkSession,
-} from './run-record.ts';
 import { targetUri } from './target-uri.ts';
 
 /** The facts about all keys that the page needs. They are collected in a single pass over the keys. */

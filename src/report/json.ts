@@ -5,9 +5,15 @@ import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
 import { missedCount } from '../plan/missed-keys.ts';
 import { listingJson } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
+import {
+  type RecordedObject,
+  type RunRecord,
+  targetOf,
+  verificationsOf,
+  type WorkSession,
+} from '../standing/run-record.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
-import { type RecordedObject, type RunRecord, targetOf, verificationsOf, type WorkSession } from './run-record.ts';
 import { targetUri } from './target-uri.ts';
 
 /** Without `plan`, the item has no URI. */

@@ -12,7 +12,7 @@ import type { Locator } from '../keys/key-record.ts';
 import { compactItem } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { shownOutcome, workOf } from '../plan-model/work.ts';
-import type { RunRecord } from './run-record.ts';
+import type { RunRecord } from '../standing/run-record.ts';
 
 export interface LatestItem {
   readonly run: string;

@@ -6,8 +6,8 @@
  */
 import type { StoredItem } from '../journal/journal.ts';
 import { type KeyRef, labelText } from '../keys/key-record.ts';
+import { outcomeOf, type RunRecord, targetOf } from '../standing/run-record.ts';
 import { csvCell } from './csv.ts';
-import { outcomeOf, type RunRecord, targetOf } from './run-record.ts';
 
 export const MAPPING_COLUMNS = [
   'label',

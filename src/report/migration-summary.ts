@@ -2,11 +2,11 @@
 import { count, keys, time } from '../encoding/quantities.ts';
 import { namesAndMore } from '../encoding/wording.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
+import type { Milestones } from '../standing/milestones.ts';
+import type { Overview } from '../standing/overview.ts';
+import type { RunRecord } from '../standing/run-record.ts';
 import { html, type Markup } from './markup.ts';
-import type { Milestones } from './milestones.ts';
-import type { Overview } from './overview.ts';
 import { table } from './page.ts';
-import type { RunRecord } from './run-record.ts';
 
 const MILESTONES = {
   arrived: ['Moved or replaced', 'with a copy or a successor on the target'],

@@ -2,11 +2,11 @@
 
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
 import { isOff } from '../ledger/entry.ts';
-import { outcomeOf, type Place, type PlacedKey } from '../ledger/places.ts';
 import { readReason } from '../plan-model/causes.ts';
+import { type Overview, PLACES } from '../standing/overview.ts';
+import { outcomeOf, type Place, type PlacedKey } from '../standing/places.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { type Overview, PLACES } from './overview.ts';
 
 /**
  * Says for each concern what it is and which command helps. `own`: leaves out what the page about this run says anyway.

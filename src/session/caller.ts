@@ -6,7 +6,7 @@
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
 import type { TrialMemory } from '../plan/trials.ts';
-import { DEFAULT_SESSIONS, DevicePool } from './device-pool.ts';
+import { DEFAULT_SESSIONS, DevicePool } from './devices/device-pool.ts';
 
 export interface Caller {
   /** The variables that devices files and inputs can name. */

@@ -25,7 +25,7 @@ import type { CommonOptions, Shell } from '../../src/cli/shell.ts';
 import { Interruption } from '../../src/errors/interruption.ts';
 import type { Entry } from '../../src/journal/entry.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
-import { checkEvidence } from '../../src/report/evidence-check.ts';
+import { checkEvidence } from '../../src/migration/evidence/evidence-check.ts';
 import { openSqlite } from '../../src/storage/sqlite.ts';
 import { people } from '../support/approval-people.ts';
 import { keyferry } from '../support/cli-in-process.ts';

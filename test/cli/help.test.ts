@@ -1,7 +1,7 @@
 /** Tests `playbooks`, `help` for playbooks and actions, and the hints for unknown commands. */
 import { expect, test } from 'vitest';
 import { packagedPlaybooks } from '../../src/session/package-files.ts';
-import type { ListedPlaybook } from '../../src/session/playbook-jobs.ts';
+import type { ListedPlaybook } from '../../src/session/project/playbook-jobs.ts';
 import { keyferry } from '../support/cli-in-process.ts';
 
 const widest = (text: string): number =>

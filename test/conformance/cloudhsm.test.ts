@@ -1,6 +1,6 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { CURVES } from '../../src/keys/key-record.ts';
-import { withJobs } from '../../src/session/registry.ts';
+import { withJobs } from '../../src/session/project/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails, requestDetails } from './key-pair-details.ts';

@@ -1,5 +1,5 @@
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
-import { withJobs } from '../../src/session/registry.ts';
+import { withJobs } from '../../src/session/project/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails, requestDetails } from './key-pair-details.ts';

@@ -1,7 +1,7 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { CURVES } from '../../src/keys/key-record.ts';
-import { withJobs } from '../../src/session/registry.ts';
+import { withJobs } from '../../src/session/project/registry.ts';
 import { openDevice } from '../support/adapters.ts';
 import { openContext } from '../support/pkcs11-devices.ts';
 import { makeSoftHsmToken } from '../support/softhsm.ts';

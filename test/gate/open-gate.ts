@@ -6,9 +6,9 @@ import { Gate } from '../../src/ledger/gate/gate.ts';
 import type { KeyQuestion, Question, QuestionKind } from '../../src/ledger/gate/questions.ts';
 import { withCaller } from '../../src/library/library-caller.ts';
 import { saltBytes } from '../../src/proof/material.ts';
-import { deviceOpener, openDevices } from '../../src/session/open-devices.ts';
-import { readDevices } from '../../src/session/read-devices.ts';
-import { ledgerIn } from '../../src/session/read-ledger.ts';
+import { deviceOpener, openDevices } from '../../src/session/devices/open-devices.ts';
+import { readDevices } from '../../src/session/project/read-devices.ts';
+import { ledgerIn } from '../../src/session/project/read-ledger.ts';
 import type { MigrationFixture } from '../support/migration-fixture.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';

@@ -8,7 +8,7 @@ import { block } from '../../src/device/kit/action.ts';
 import { CONTRACTS, HINTS, OPTIONAL_ACTIONS } from '../../src/device/kit/contracts.ts';
 import { refusalsInWords } from '../../src/plan/choose-mechanism.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
-import { loadAdapters } from '../../src/session/registry.ts';
+import { loadAdapters } from '../../src/session/project/registry.ts';
 import { errorOf } from '../support/canary-refusals.ts';
 import { PlaybookFixture } from '../support/playbook-fixture.ts';
 

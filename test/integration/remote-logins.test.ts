@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { abandonedProcesses } from '../../src/device/hosting/remote-processes.ts';
 import { Secret } from '../../src/keys/secret.ts';
-import { openRemoteDevice } from '../../src/session/remote-device.ts';
+import { openRemoteDevice } from '../../src/session/devices/remote-device.ts';
 import { installCli, REPOSITORY } from '../support/built-cli.ts';
 
 let dir: string;

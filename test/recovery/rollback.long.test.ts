@@ -9,7 +9,7 @@ import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
 import { keyRefOf } from '../../src/plan/sources.ts';
-import { readRunRecord } from '../../src/report/run-record.ts';
+import { readRunRecord } from '../../src/standing/run-record.ts';
 import { expectUntouched } from '../support/engine-end-state.ts';
 import {
   type Fixture,

@@ -2,15 +2,15 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { withCaller } from '../../src/library/library-caller.ts';
+import { checkOldDevice } from '../../src/migration/check/check-old-device.ts';
 import { migrate } from '../../src/migration/migrate.ts';
 import { retire } from '../../src/migration/retire.ts';
+import { surveyDevice } from '../../src/migration/survey/survey-device.ts';
 import type { Caller } from '../../src/session/caller.ts';
 import { withDevicePool } from '../../src/session/caller.ts';
-import { checkOldDevice } from '../../src/session/check-old-device.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../src/session/open-devices.ts';
-import { readDevices } from '../../src/session/read-devices.ts';
-import type { Follow } from '../../src/session/start-run.ts';
-import { surveyDevice } from '../../src/survey/survey-device.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../src/session/devices/open-devices.ts';
+import { readDevices } from '../../src/session/project/read-devices.ts';
+import type { Follow } from '../../src/session/runs/start-run.ts';
 import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
 import { listKeys, makeKey, refOf } from '../support/pkcs11-devices.ts';
 

@@ -139,7 +139,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'check clears every key',
     replacements: [
       atStartOf(
-        'workflows/checks/check-device.js',
+        'migration/check/check-device.js',
         'async judgeKey(record, certificates)',
         "return { finding: 'same', reason: '' };",
       ),
@@ -149,7 +149,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the overview does not mention files that only an old key reads',
-    replacements: [['report/concerns.js', "at('openData')", '[]']],
+    replacements: [['standing/concerns.js', "at('openData')", '[]']],
     sequence: { theme: 'data', victim: 'fixed-hmac', start: 2, steps: ['rollback reencrypt-data', STEP_1] },
     violation: /^false-overview/,
   },

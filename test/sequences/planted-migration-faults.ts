@@ -11,7 +11,7 @@ const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
 const NO_NEW_NAMES = atStartOf('plan/new-names.js', 'async function withNewKeys(files, context)', 'return files;');
 const NO_MOVED_MANIFEST: Replacement = [
-  'session/read-ledger.js',
+  'session/project/read-ledger.js',
   'job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files))',
   'undefined',
 ];

@@ -5,7 +5,7 @@ import { compactRecord } from '../../src/keys/compact-record.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
 import type { RecordedRun } from '../../src/ledger/run-facts.ts';
 import { LatestItems } from '../../src/report/latest-items.ts';
-import type { RunRecord } from '../../src/report/run-record.ts';
+import type { RunRecord } from '../../src/standing/run-record.ts';
 import { arrived, ledgerAfter, recordedRun, stored } from './ledger-runs.ts';
 import { aPlanItem, aRecord } from './report-journal.ts';
 

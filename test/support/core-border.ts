@@ -26,7 +26,7 @@ const JOBS = [
   'src/report/markup.ts',
   'src/report/page.ts',
   'src/runbook/',
-  'src/session/remote-device.ts',
+  'src/session/devices/remote-device.ts',
   'src/storage/workbook/',
 ];
 const LABORATORY = ['src/simulators/', 'src/rehearsal/', 'src/testing/'];
@@ -40,9 +40,9 @@ const NAMES_FOR_THE_HELP = [
 
 /** The files of the core that may load a job or a simulator, each with the occasion. */
 export const GATEWAYS: Exceptions = {
-  'src/session/registry.ts': 'a devices file names a simulator, or something names files',
-  'src/session/file-job.ts': 'a playbook, a migration or a stored run names files',
-  'src/session/open-devices.ts': 'a devices file names another host',
+  'src/session/project/registry.ts': 'a devices file names a simulator, or something names files',
+  'src/session/project/file-job.ts': 'a playbook, a migration or a stored run names files',
+  'src/session/devices/open-devices.ts': 'a devices file names another host',
   'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
   'src/adapters/pkcs11/adapter.ts': 'the writer of runbooks comes with the jobs',
   'src/journal/run-store.ts': 'a command or a stored run names a database',

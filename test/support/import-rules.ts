@@ -24,8 +24,32 @@ interface Layer {
 const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
 
 const BELOW_SESSION = [
-  ...['workflows', 'report', 'plan', 'plan-model', 'ledger', 'journal', 'journal-port', 'playbook', 'approvals'],
+  ...[
+    'workflows',
+    'report',
+    'standing',
+    'plan',
+    'plan-model',
+    'ledger',
+    'journal',
+    'journal-port',
+    'playbook',
+    'approvals',
+  ],
   ...['adapter-registry', 'adapter-port', 'proof', 'built-in', 'hosting', ...BASE],
+];
+
+/** The layers that read what plans, runs and checks have recorded. */
+const RECORDED = [
+  'approvals',
+  'plan',
+  'ledger',
+  'plan-model',
+  'playbook',
+  'journal',
+  'journal-port',
+  'adapter-port',
+  ...BASE,
 ];
 
 /** What devices and their simulators handle beside keys. Those above get it through the port. */
@@ -60,15 +84,15 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'main hands the process (argv, environment, streams) to the commands and does no work of its own',
   },
   cli: {
-    may: ['migration', 'testing', 'rehearsal', 'survey', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
+    may: ['migration', 'testing', 'rehearsal', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
   },
   migration: {
-    may: ['survey', 'session', ...BELOW_SESSION],
+    may: ['session', ...BELOW_SESSION],
     reason: 'a migration is a loop over surveys, runs and checks, for the command line and the library alike',
   },
   library: {
-    may: ['migration', 'survey', 'session', ...BELOW_SESSION],
+    may: ['migration', 'session', ...BELOW_SESSION],
     reason: 'the library prints nothing and owns no process, so it may not know the command line',
   },
   testing: {
@@ -78,10 +102,6 @@ const LAYERS: Readonly<Record<string, Layer>> = {
   rehearsal: {
     may: ['session', 'simulators', 'encrypted-data', ...BELOW_SESSION],
     reason: 'a rehearsal is built and tried without a terminal, and only returns what it has found',
-  },
-  survey: {
-    may: ['session', ...BELOW_SESSION],
-    reason: 'a survey is made without a terminal, and only returns what it has found',
   },
   session: {
     may: ['kit', ...BELOW_SESSION],
@@ -123,8 +143,12 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
-    may: ['approvals', 'plan', 'ledger', 'plan-model', 'playbook', 'journal', 'journal-port', 'adapter-port', ...BASE],
+    may: ['standing', ...RECORDED],
     reason: 'a report is made from what was recorded, never from a live engine or device',
+  },
+  standing: {
+    may: RECORDED,
+    reason: 'every screen and page asks where a migration stands, so the answer may know none of them',
   },
   simulators: {
     may: ['adapter', 'adapter-entry', 'pkcs11', ...ROOM_LAYERS, 'adapter-port', ...DEVICE_DATA, ...BASE],
@@ -228,7 +252,8 @@ export function layerOf(path: string): string | null {
   if (path === 'src/lists-by-key.ts') return 'lists';
   if (path === 'src/v8-settings.ts') return 'v8';
   if (posix.dirname(path) === 'src/device') return 'adapter-port';
-  if (path === 'src/session/registry.ts' || path === 'src/session/plug-ins.ts') return 'adapter-registry';
+  if (path === 'src/session/project/registry.ts' || path === 'src/session/project/plug-ins.ts')
+    return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';
   const room = Object.keys(ROOMS).find((each) => path.startsWith(each));
   if (room !== undefined) return ROOMS[room] ?? null;
@@ -477,7 +502,8 @@ const VENDOR_FREE = [
   'src/cli/',
   'src/runbook/',
   'src/session/',
-  'src/survey/',
+  'src/migration/survey/',
+  'src/migration/check/',
   'src/rehearsal/',
 ];
 

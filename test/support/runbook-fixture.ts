@@ -10,7 +10,7 @@ import { partScript } from '../../src/runbook/console-script.ts';
 import type { Runbook, RunbookPart } from '../../src/runbook/runbook.ts';
 import { writersFor } from '../../src/runbook/step-writer.ts';
 import { writeRunbook } from '../../src/runbook/write-runbook.ts';
-import { pinnedPlaybook } from '../../src/session/bound-playbook.ts';
+import { pinnedPlaybook } from '../../src/session/runs/bound-playbook.ts';
 import { EDITIONS } from '../../src/simulators/consoles/editions.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';
 

@@ -5,7 +5,7 @@
  */
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
-import { DevicePool } from '../../dist/session/device-pool.js';
+import { DevicePool } from '../../dist/session/devices/device-pool.js';
 
 const { searchParams } = new URL(import.meta.url);
 const method = searchParams.get('method');

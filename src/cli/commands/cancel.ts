@@ -4,9 +4,9 @@
  */
 
 import { verbsOf } from '../../plan-model/work.ts';
-import type { RunRecord } from '../../report/run-record.ts';
-import { cancelRun } from '../../session/cancel-run.ts';
-import { findRun } from '../../session/find-run.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { cancelRun } from '../../session/runs/cancel-run.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { following } from '../views/follow-run.ts';

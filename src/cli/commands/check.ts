@@ -4,10 +4,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { keys } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { checkOldDevice } from '../../migration/check/check-old-device.ts';
 import { type Migration, readMigration } from '../../playbook/migration-file.ts';
-import { checkOldDevice } from '../../session/check-old-device.ts';
-import { usualMigration } from '../../session/find-project.ts';
-import { recordMigration, USUAL_MIGRATION } from '../../session/read-migration.ts';
+import { usualMigration } from '../../session/project/find-project.ts';
+import { recordMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import { fileError } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -67,7 +67,7 @@ async function checkAndShow(
   if (migration !== null) await recordMigration(options.home, migration);
   await showCheck(screen, { report, unusedRows, explained }, options);
   if (writeLeave !== undefined) {
-    const { leaveCsv } = await import('../../report/leave-csv.ts');
+    const { leaveCsv } = await import('../../migration/check/leave-csv.ts');
     await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {
       throw fileError(error, `${writeLeave} cannot be written`);
     });

@@ -3,7 +3,7 @@
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
 import { PAGE_START } from '../../report/page.ts';
-import { deviceOpener, withOpenDevice } from '../../session/open-devices.ts';
+import { deviceOpener, withOpenDevice } from '../../session/devices/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';

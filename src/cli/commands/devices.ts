@@ -1,9 +1,9 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../session/open-devices.ts';
-import { readDevices } from '../../session/read-devices.ts';
-import { adapterOf } from '../../session/registry.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
+import { readDevices } from '../../session/project/read-devices.ts';
+import { adapterOf } from '../../session/project/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { DeviceLine } from '../views/devices-view.ts';

@@ -5,7 +5,7 @@
  */
 import type { Playbook } from '../../playbook/model.ts';
 import { html } from '../../report/markup.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
+import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { publicState, runMachine } from '../../workflows/run/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../../workflows/step/sequence.machine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';

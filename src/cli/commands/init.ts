@@ -10,7 +10,7 @@ import {
   type StarterFiles,
   writeRealStarter,
   writeStarter,
-} from '../../session/starter.ts';
+} from '../../session/project/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { commandName } from '../terminal/printed-commands.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';

@@ -1,7 +1,8 @@
 /** The command `overview`: shows the whole migration on one screen or as a page. It reads only the state directory. */
+
+import { overviewIn } from '../../migration/evidence/read-overview.ts';
 import { AllRuns, allRunsPage } from '../../report/all-runs.ts';
 import { PAGE_START } from '../../report/page.ts';
-import { overviewIn } from '../../session/read-overview.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
 import { showOverview } from '../views/overview-view.ts';

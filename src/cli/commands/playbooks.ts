@@ -2,7 +2,7 @@
 
 import { capitalised } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { playbooksByJob, usualPlaybooks } from '../../session/playbook-jobs.ts';
+import { playbooksByJob, usualPlaybooks } from '../../session/project/playbook-jobs.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
 import { definitionLines } from '../views/definition-lines.ts';

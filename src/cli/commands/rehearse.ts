@@ -14,12 +14,12 @@ import { createRehearsal, type RehearseOptions } from '../../rehearsal/create-re
 import type { Rehearsal } from '../../rehearsal/rehearsal.ts';
 import { requireSimulated } from '../../rehearsal/trial-folder.ts';
 import { runTrials, type Trial, type TrialOptions, type TrialsRequest } from '../../rehearsal/trials.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
-import { deviceOpener, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, openDevices } from '../../session/devices/open-devices.ts';
 import { namedPlaybook } from '../../session/package-files.ts';
-import { readDevicesFile } from '../../session/read-devices.ts';
-import { USUAL_MIGRATION } from '../../session/read-migration.ts';
-import { DEVICES_FILE } from '../../session/starter.ts';
+import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
+import { readDevicesFile } from '../../session/project/read-devices.ts';
+import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
+import { DEVICES_FILE } from '../../session/project/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { findNext } from '../views/next-view.ts';

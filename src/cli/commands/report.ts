@@ -5,12 +5,12 @@
 import { existsSync } from 'node:fs';
 import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { allRunsIn, overviewIn } from '../../migration/evidence/read-overview.ts';
 import type { AllRuns } from '../../report/all-runs.ts';
 import type { Mappings } from '../../report/mapping.ts';
-import { type RunRecord, readRunRecord } from '../../report/run-record.ts';
-import { findRun } from '../../session/find-run.ts';
-import { allRunsIn, overviewIn } from '../../session/read-overview.ts';
-import { readRun } from '../../session/read-run.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { readRun } from '../../session/project/read-run.ts';
+import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import { readRegularFile } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';

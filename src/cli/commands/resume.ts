@@ -3,7 +3,7 @@
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
 
-import { findRun, unfinishedRuns } from '../../session/find-run.ts';
+import { findRun, unfinishedRuns } from '../../session/project/find-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';

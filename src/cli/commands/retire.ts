@@ -2,7 +2,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type RetirementStep, type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
-import { withWave } from '../../session/next-command.ts';
+import { withWave } from '../../standing/next-command.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';

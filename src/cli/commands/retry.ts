@@ -3,9 +3,9 @@
  * run.
  */
 
-import { findRun } from '../../session/find-run.ts';
-import { recordOf } from '../../session/read-run.ts';
-import { keysToRetry } from '../../session/retry-run.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { recordOf } from '../../session/project/read-run.ts';
+import { keysToRetry } from '../../session/runs/retry-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';

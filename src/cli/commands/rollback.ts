@@ -6,10 +6,10 @@
 import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
-import { isOver } from '../../report/run-record.ts';
-import { findRun } from '../../session/find-run.ts';
-import { recordOf } from '../../session/read-run.ts';
-import { nothingToRollBack, withRollback } from '../../session/roll-back-run.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { recordOf } from '../../session/project/read-run.ts';
+import { nothingToRollBack, withRollback } from '../../session/runs/roll-back-run.ts';
+import { isOver } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';

@@ -5,7 +5,7 @@ import type { DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { testRoute } from '../../plan/route-test.ts';
 import { PAGE_START } from '../../report/page.ts';
-import { deviceOpener, openDevices } from '../../session/open-devices.ts';
+import { deviceOpener, openDevices } from '../../session/devices/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
 import type { Shell } from '../shell.ts';

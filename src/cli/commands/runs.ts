@@ -3,10 +3,10 @@
  * finished runs.
  */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isOver, type RunRecord, retryable } from '../../report/run-record.ts';
-import { runsIn } from '../../session/find-run.ts';
-import { ledgerIn } from '../../session/read-ledger.ts';
-import { recordOf } from '../../session/read-run.ts';
+import { runsIn } from '../../session/project/find-run.ts';
+import { ledgerIn } from '../../session/project/read-ledger.ts';
+import { recordOf } from '../../session/project/read-run.ts';
+import { isOver, type RunRecord, retryable } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';

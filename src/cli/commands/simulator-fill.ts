@@ -8,8 +8,8 @@ import type { DeviceSettings, FillRequest, KeyDevice } from '../../device/adapte
 import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRecord, labelText } from '../../keys/key-record.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../session/open-devices.ts';
-import { readDevices } from '../../session/read-devices.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
+import { readDevices } from '../../session/project/read-devices.ts';
 import { type NewFile, writeWholeFolder } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 

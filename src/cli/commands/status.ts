@@ -1,11 +1,11 @@
 /** The command `status`: shows the state of a run. It only reads, because another process may be working on the run. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { overviewIn } from '../../migration/evidence/read-overview.ts';
 import { outcomeWord } from '../../plan-model/work.ts';
-import { isForWorkers, isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
-import { findRun, shortName } from '../../session/find-run.ts';
-import { overviewIn } from '../../session/read-overview.ts';
-import { readRun, recordOf } from '../../session/read-run.ts';
+import { findRun, shortName } from '../../session/project/find-run.ts';
+import { readRun, recordOf } from '../../session/project/read-run.ts';
+import { isForWorkers, isOver, type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';

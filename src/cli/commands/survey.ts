@@ -6,12 +6,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { surveyCommands } from '../../migration/survey/survey-commands.ts';
+import { surveyWithRemarks } from '../../migration/survey/survey-remarks.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
-import { usualMigration } from '../../session/find-project.ts';
-import { USUAL_MIGRATION } from '../../session/read-migration.ts';
-import { surveyCommands } from '../../survey/survey-commands.ts';
-import { surveyWithRemarks } from '../../survey/survey-remarks.ts';
+import { usualMigration } from '../../session/project/find-project.ts';
+import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { findNext, showNext } from '../views/next-view.ts';

@@ -1,6 +1,6 @@
 /** The command `validate`: lists all problems in playbooks with file, line and column. It needs no device. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/named-playbook.ts';
+import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { CheckedPlaybook } from '../views/validate-view.ts';

@@ -4,11 +4,11 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { arrivalsByRun, newestComparable } from '../../session/arrived-items.ts';
 import { withDevicePool } from '../../session/caller.ts';
-import { aroundRun, type VerifyOptions, withComparison } from '../../session/compare-run.ts';
-import { findRun } from '../../session/find-run.ts';
-import { knownRuns } from '../../session/read-ledger.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { knownRuns } from '../../session/project/read-ledger.ts';
+import { arrivalsByRun, newestComparable } from '../../session/runs/arrived-items.ts';
+import { aroundRun, type VerifyOptions, withComparison } from '../../session/runs/compare-run.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';

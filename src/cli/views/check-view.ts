@@ -1,7 +1,7 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
-import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../report/check-report.ts';
+import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';

@@ -5,10 +5,10 @@
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { migrationOf } from '../../plan-model/model.ts';
-import { isOver } from '../../report/run-record.ts';
-import { type ContinueOptions, continueRun } from '../../session/continue-run.ts';
-import { shortName } from '../../session/find-run.ts';
-import type { Follow } from '../../session/start-run.ts';
+import { shortName } from '../../session/project/find-run.ts';
+import { type ContinueOptions, continueRun } from '../../session/runs/continue-run.ts';
+import type { Follow } from '../../session/runs/start-run.ts';
+import { isOver } from '../../standing/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';

@@ -2,11 +2,11 @@
 import { resolve } from 'node:path';
 import type { MigrateOptions } from '../../migration/migrate.ts';
 import type { MigrationDocument, Wait } from '../../report/documents.ts';
-import type { NextCommand } from '../../report/overview.ts';
 import type { SessionOptions } from '../../session/caller.ts';
-import { type MigrateConsent, nextOfMigration, type Sighting } from '../../session/next-command.ts';
-import { knownRuns } from '../../session/read-ledger.ts';
-import { USUAL_MIGRATION } from '../../session/read-migration.ts';
+import { knownRuns } from '../../session/project/read-ledger.ts';
+import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
+import { type MigrateConsent, nextOfMigration, type Sighting } from '../../standing/next-command.ts';
+import type { NextCommand } from '../../standing/overview.ts';
 import { quoted } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';

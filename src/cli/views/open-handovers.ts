@@ -1,8 +1,8 @@
 /** Reminds people of handovers that are still open. */
 import { Ledger } from '../../ledger/ledger.ts';
 import { addFolders } from '../../ledger/run-facts.ts';
-import { closingOf, openHandoverText } from '../../report/concerns.ts';
-import { forEachRun } from '../../session/read-ledger.ts';
+import { forEachRun } from '../../session/project/read-ledger.ts';
+import { closingOf, openHandoverText } from '../../standing/concerns.ts';
 import type { Screen } from '../terminal/screen.ts';
 
 /** Oldest first. Runs that cannot be read are left out; `runs` lists them. */

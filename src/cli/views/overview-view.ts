@@ -4,9 +4,9 @@
  */
 
 import { count, quantity } from '../../encoding/quantities.ts';
-import type { Place } from '../../ledger/places.ts';
-import { type Concern, type Overview, PLACES } from '../../report/overview.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
+import { type Concern, type Overview, PLACES } from '../../standing/overview.ts';
+import type { Place } from '../../standing/places.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

@@ -2,7 +2,7 @@
 
 import { count, quantity } from '../../encoding/quantities.ts';
 import { jsonListLines } from '../../report/json.ts';
-import { rollbackJson } from '../../session/roll-back-run.ts';
+import { rollbackJson } from '../../session/runs/roll-back-run.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';

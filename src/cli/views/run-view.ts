@@ -5,7 +5,7 @@ import { missedCount } from '../../plan/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
-import { isOver, nothingLeft, retryable } from '../../report/run-record.ts';
+import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
 import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { type ProgressDisplay, phaseWords } from '../terminal/progress-display.ts';

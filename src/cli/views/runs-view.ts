@@ -3,7 +3,7 @@
 import { count, dateTime, quantity } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { summaryJson } from '../../report/json.ts';
-import { isOver, type RunRecord } from '../../report/run-record.ts';
+import { isOver, type RunRecord } from '../../standing/run-record.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';

@@ -10,7 +10,7 @@ import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
 import { readReason } from '../../plan-model/causes.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { itemJson, progressJson, statusJson } from '../../report/json.ts';
-import type { Overview } from '../../report/overview.ts';
+import type { Overview } from '../../standing/overview.ts';
 import {
   isForWorkers,
   isOver,
@@ -19,7 +19,7 @@ import {
   type RunRecord,
   retryable,
   verificationsOf,
-} from '../../report/run-record.ts';
+} from '../../standing/run-record.ts';
 import type { Progress } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { ProgressDisplay } from '../terminal/progress-display.ts';

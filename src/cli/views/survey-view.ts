@@ -6,12 +6,12 @@ import { firstNames } from '../../encoding/wording.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { groupBy } from '../../lists-by-key.ts';
+import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../migration/survey/survey.ts';
+import type { SurveyCommand } from '../../migration/survey/survey-commands.ts';
+import { CYCLONEDX_START, surveyCyclonedx } from '../../migration/survey/survey-cyclonedx.ts';
+import { surveyJson } from '../../migration/survey/survey-json.ts';
+import type { RemarkedSurvey } from '../../migration/survey/survey-remarks.ts';
 import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
-import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../survey/survey.ts';
-import type { SurveyCommand } from '../../survey/survey-commands.ts';
-import { CYCLONEDX_START, surveyCyclonedx } from '../../survey/survey-cyclonedx.ts';
-import { surveyJson } from '../../survey/survey-json.ts';
-import type { RemarkedSurvey } from '../../survey/survey-remarks.ts';
 import { escapeControls, laidOut } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
@@ -156,7 +156,7 @@ async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
   const { source, targets, keys } = result;
   const list = createHash('sha256');
   for (const line of csvLines(result)) list.update(`${line}\n`);
-  const { surveyPage } = await import('../../survey/survey-page.ts');
+  const { surveyPage } = await import('../../migration/survey/survey-page.ts');
   yield* surveyPage({
     device: source.description,
     targets: targets.map((each) => each.settings.name),

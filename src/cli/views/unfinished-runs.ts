@@ -9,9 +9,9 @@ import { locatorName } from '../../keys/key-record.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
 import { nounOf } from '../../plan-model/work.ts';
-import { isOver, type RunRecord, readRunRecord } from '../../report/run-record.ts';
-import { runsIn } from '../../session/find-run.ts';
-import { readRun } from '../../session/read-run.ts';
+import { runsIn } from '../../session/project/find-run.ts';
+import { readRun } from '../../session/project/read-run.ts';
+import { isOver, type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 

@@ -4,7 +4,7 @@ import { count, quantity } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { VerifiedCounts } from '../../journal/entry.ts';
 import { jsonListLines } from '../../report/json.ts';
-import { comparedJson } from '../../session/compare-run.ts';
+import { comparedJson } from '../../session/runs/compare-run.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';

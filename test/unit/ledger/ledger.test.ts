@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { judgeRetirement } from '../../../src/ledger/gate/waiting-time.ts';
-import { placesIn } from '../../../src/ledger/places.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../src/plan-model/model.ts';
+import { placesIn } from '../../../src/standing/places.ts';
 import { arrived, aStepLine, found, ledgerAfter, listedFile, recordedRun, stored } from '../../support/ledger-runs.ts';
 import { aPlanItem, aRecord } from '../../support/report-journal.ts';
 

@@ -5,7 +5,7 @@ import type { AdapterSpec, BoundDevice } from '../../../src/device/adapter.ts';
 import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
 import { bindContracts, contractRoles } from '../../../src/playbook/bind-contracts.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
-import { readPlaybook } from '../../../src/session/named-playbook.ts';
+import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { ADAPTERS } from '../../support/adapters.ts';
 import { fakeRecord } from '../../support/fake-device.ts';
 import { PLAYBOOKS } from '../../support/playbook-fixture.ts';

@@ -2,8 +2,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { openDataWarnings } from '../../../src/plan/open-data.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
-import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { packagedPlaybook } from '../../../src/session/package-files.ts';
+import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { arrived, ledgerAfter, listedFile, recordedRun, stored } from '../../support/ledger-runs.ts';
 import { aRecord } from '../../support/report-journal.ts';
 

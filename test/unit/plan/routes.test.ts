@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { lockedDevices, routeProblems, routesOf, usableMechanisms } from '../../../src/plan/routes.ts';
-import { readPlaybook } from '../../../src/session/named-playbook.ts';
+import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { ACTIONS, aPlaybook, aStep, literal } from '../../support/plan-playbook.ts';
 import { PLAYBOOKS, PlaybookFixture } from '../../support/playbook-fixture.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
-import { loadAdapters } from '../../../src/session/registry.ts';
+import { loadAdapters } from '../../../src/session/project/registry.ts';
 
 const adapters = await loadAdapters();
 

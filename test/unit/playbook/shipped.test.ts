@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { isRetiring, STAGES } from '../../../src/playbook/migration-file.ts';
 import { ROUTES, SHIPPED } from '../../../src/playbook/shipped.ts';
-import { readPlaybook } from '../../../src/session/named-playbook.ts';
 import { packagedPlaybooks } from '../../../src/session/package-files.ts';
-import { readStarter } from '../../../src/session/starter.ts';
+import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
+import { readStarter } from '../../../src/session/project/starter.ts';
 
 test('the table has one row for each file', () => {
   expect(Object.keys(SHIPPED).sort()).toEqual(packagedPlaybooks().toSorted());

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
 import { AllRuns, allRunsCsv, allRunsJson, allRunsPage } from '../../../src/report/all-runs.ts';
-import { overviewOf } from '../../../src/report/overview.ts';
-import { readRunRecord } from '../../../src/report/run-record.ts';
+import { overviewOf } from '../../../src/standing/overview.ts';
+import { readRunRecord } from '../../../src/standing/run-record.ts';
 import { anItem, collect } from '../../support/journal-fixtures.ts';
 import { arrived, ledgerAfter, recordedRun, stored } from '../../support/ledger-runs.ts';
 import { aPlanItem, aRecord, aReportJournal } from '../../support/report-journal.ts';

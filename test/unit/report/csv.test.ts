@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { csvCell, csvReport } from '../../../src/report/csv.ts';
-import { readRunRecord } from '../../../src/report/run-record.ts';
+import { readRunRecord } from '../../../src/standing/run-record.ts';
 import { collect } from '../../support/journal-fixtures.ts';
 import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/report-journal.ts';
 

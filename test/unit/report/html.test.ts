@@ -4,7 +4,7 @@ import { type Entry, VERIFY_CHECK } from '../../../src/journal/entry.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
 import { csvReport } from '../../../src/report/csv.ts';
 import { htmlReport } from '../../../src/report/html.ts';
-import { readRunRecord } from '../../../src/report/run-record.ts';
+import { readRunRecord } from '../../../src/standing/run-record.ts';
 import { anItem, collect } from '../../support/journal-fixtures.ts';
 import { aPlanItem, aRecord, aReportJournal } from '../../support/report-journal.ts';
 import { openPage, scriptsOf } from '../../support/report-page.ts';

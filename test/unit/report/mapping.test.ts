@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { StoredItem } from '../../../src/journal/journal.ts';
 import { type Mapping, mappingCsv, mappingEnv, mappingJson, mappingsOf } from '../../../src/report/mapping.ts';
-import type { RunRecord } from '../../../src/report/run-record.ts';
+import type { RunRecord } from '../../../src/standing/run-record.ts';
 
 const locator = {
   serial: 'OLD',

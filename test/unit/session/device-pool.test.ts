@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { DeviceSettings, KeyDevice } from '../../../src/device/adapter.ts';
 import { Interruption } from '../../../src/errors/interruption.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { DevicePool, type Needs } from '../../../src/session/device-pool.ts';
+import { DevicePool, type Needs } from '../../../src/session/devices/device-pool.ts';
 
 const SETTINGS: DeviceSettings = { name: 'hsm', adapter: 'stub', driver: 'simulated', values: {} };
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
-import { findRun, shortName } from '../../../src/session/find-run.ts';
+import { findRun, shortName } from '../../../src/session/project/find-run.ts';
 import { openHome } from '../../../src/storage/home.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
 import { keyferry } from '../../support/cli-in-process.ts';

@@ -7,7 +7,7 @@ import { createInterrupts } from '../../../src/cli/terminal/interrupts.ts';
 import type { BoundDevice, DeviceSettings } from '../../../src/device/adapter.ts';
 import { Interruption } from '../../../src/errors/interruption.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { deviceOpener, openDevices } from '../../../src/session/open-devices.ts';
+import { deviceOpener, openDevices } from '../../../src/session/devices/open-devices.ts';
 import { keyferry } from '../../support/cli-in-process.ts';
 import { fakeDevice } from '../../support/fake-device.ts';
 import { aTerminal } from '../../support/terminal-input.ts';

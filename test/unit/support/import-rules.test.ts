@@ -22,7 +22,7 @@ describe('layers', () => {
   test.each([
     ['src/main.ts', 'main'],
     ['src/device/adapter.ts', 'adapter-port'],
-    ['src/session/registry.ts', 'adapter-registry'],
+    ['src/session/project/registry.ts', 'adapter-registry'],
     ['src/adapters/pkcs11/host/host-main.ts', 'pkcs11'],
     ['src/adapters/cloudhsm/adapter.ts', 'adapter'],
     ['src/device/kit/find-keys.ts', 'kit'],
@@ -45,7 +45,7 @@ describe('layers', () => {
         "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/registry.ts';\nimport '../errors/codes.ts';",
       'src/workflows/run.ts':
         "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
-      'src/session/registry.ts':
+      'src/session/project/registry.ts':
         "import { one } from '../adapters/one/adapter.ts';\nimport { two } from '../adapters/luna-classic/adapter.ts';",
       'src/adapters/one/adapter.ts':
         "import { done } from '../../device/kit/action.ts';\nimport { own } from './own.ts';",
@@ -96,7 +96,7 @@ describe('layers', () => {
       'the engine into the registry',
       'src/workflows/run.ts',
       '../session/registry.ts',
-      'src/session/registry.ts',
+      'src/session/project/registry.ts',
       'workflows may not import adapter-registry',
     ],
     [
@@ -143,7 +143,7 @@ describe('layers', () => {
     ],
     [
       'the registry into the inside of a simulator',
-      'src/session/registry.ts',
+      'src/session/project/registry.ts',
       '../simulators/one/faults.ts',
       'src/simulators/one/faults.ts',
       'by its driver.ts',
@@ -178,7 +178,7 @@ describe('layers', () => {
     ],
     [
       'the registry into an inside',
-      'src/session/registry.ts',
+      'src/session/project/registry.ts',
       '../adapters/one/actions/wrap.ts',
       'src/adapters/one/actions/wrap.ts',
       'by its adapter.ts',

@@ -3,7 +3,7 @@ import { MOVE_ACTION_SPECS, READ_ACTIONS } from '../../../../src/adapters/pkcs11
 import { PKCS11_ACTION_SPECS } from '../../../../src/adapters/pkcs11/jobs/jobs.ts';
 import { actionsIn } from '../../../../src/playbook/actions.ts';
 import { fromJson } from '../../../../src/playbook/source-tree.ts';
-import { adaptersNamed } from '../../../../src/session/read-devices.ts';
+import { adaptersNamed } from '../../../../src/session/project/read-devices.ts';
 
 test('the core knows which actions only read, also those of jobs', () => {
   const reading = Object.values(PKCS11_ACTION_SPECS).filter(({ effect }) => effect === 'read');

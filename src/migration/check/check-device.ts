@@ -1,0 +1,338 @@
+/**
+ * Asks the gate about every object of an old device, for `keyferry check`. It reads the devices as they are now, and
+ * changes nothing on them.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { carriesKeys } from '../../device/abilities.ts';
+import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
+import { isNShield, kmdataWarning } from '../../device/nshield.ts';
+import { quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
+import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
+import type { KeyRecord } from '../../keys/key-record.ts';
+import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
+import type { Consent } from '../../ledger/current-migration.ts';
+import { Decisions, type Subject } from '../../ledger/decisions.ts';
+import { viewOf } from '../../ledger/entry.ts';
+import { recordFirstReading } from '../../ledger/first-reading.ts';
+import { FINDINGS } from '../../ledger/gate/findings.ts';
+import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
+import { Gate } from '../../ledger/gate/gate.ts';
+import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
+import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
+import type { LeaveList } from '../../ledger/leave-list.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import { objectName } from '../../ledger/record-facts.ts';
+import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
+import { addTo } from '../../lists-by-key.ts';
+import { nameOfKey } from '../../plan/replaced-signers.ts';
+import { compareLocators } from '../../plan/sources.ts';
+import { listedRecord } from '../../plan-model/digest.ts';
+import { namedKey } from '../../plan-model/key-list.ts';
+import { refOn, saltBytes } from '../../proof/material.ts';
+import { withRetry } from '../../workflows/calls/retry.ts';
+import { type CallClock, systemClock } from '../../workflows/clock.ts';
+
+export interface CheckOptions {
+  readonly old: BoundDevice;
+  readonly others: readonly BoundDevice[];
+  /** Devices that may have a second copy of a key whose material a key service needs. They count for nothing else. */
+  readonly spares: readonly BoundDevice[];
+  readonly escrows?: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+  readonly ledger: Ledger;
+  readonly openFolders?: OpenFolders;
+  /** Without a list, the decisions of the last check still count. */
+  readonly leave: LeaveList | null;
+  /** The state directory, which remembers the content that each decision is about. */
+  readonly home: string;
+  readonly consent?: Consent;
+  /** The label or id of the objects whose needs and proofs are kept. */
+  readonly explain?: string | undefined;
+  /** `total` is null while the keys are read. */
+  readonly onProgress: (count: number, total: number | null) => void;
+  readonly clock?: CallClock;
+}
+
+export type CheckedObject = ListedObject & { readonly result: CheckResult };
+
+export interface CheckedDevice {
+  readonly head: RecordHead;
+  readonly objects: readonly CheckedObject[];
+  /** Maps each object that `explain` names to the answers of the gate. Only a key that could be read has answers. */
+  readonly explained: ReadonlyMap<CheckedObject, Answers | undefined>;
+}
+
+/** Rejects if a device cannot be used. A single key that cannot be read gets the finding `unreadable`. */
+export async function checkDevice(options: CheckOptions): Promise<CheckedDevice> {
+  const { old, others, ledger, onProgress, clock = systemClock() } = options;
+  const at = clock.now();
+  const { serial } = old.description;
+  // A folder knows fingerprints with one salt only. The salt of the last check shows whether a decision still fits.
+  const fixed = [old, ...others].flatMap(({ description }) => description.salt ?? [])[0];
+  const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
+  const decisions = await Decisions.open(options.home, old, options.leave, salt);
+  const check = new Check(options, salt, clock, decisions);
+  // A check speaks for all objects that exist now, also for those that have appeared since a survey.
+  await allOf(
+    [old, ...others, ...options.spares, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()),
+  );
+  const keys = await whileReadingAhead(
+    old,
+    others,
+    withRetry(clock, () => check.readKeys()),
+  );
+  for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
+    if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
+  const listOf = ({ device }: BoundDevice): Promise<readonly OtherObject[] | undefined> =>
+    withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
+  const listed = await listOf(old);
+  const all = listed ?? [];
+  const certificates = new Map<string, string[]>();
+  for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
+  const destroyed = ledger.destroyedPairs(serial);
+  const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
+  if (options.explain !== undefined) {
+    const { namedObjects } = await import('./named-objects.ts');
+    check.named = namedObjects(options.explain, { device: old.settings.name, keys, all, lone });
+  }
+  const objects: CheckedObject[] = [];
+  const judge = async (record: KeyRecord): Promise<CheckedObject> => {
+    const own = (record.class === 'private' && certificates.get(record.id)) || [];
+    const result = await check.judgeKey(record, own);
+    return check.keepIfNamed(record, { key: viewOf(record), isCertified: own.length > 0, result });
+  };
+  const total = keys.length;
+  for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))
+    onProgress(objects.push(object), total);
+  const elsewhere = new Map<string, BoundDevice>();
+  // A folder takes the place of no device, for these objects as for keys.
+  const holders = others.filter(({ device }) => !carriesKeys(device));
+  for (const other of lone.some(({ digest }) => digest !== null) ? holders.toReversed() : [])
+    for (const object of (await listOf(other)) ?? [])
+      if (object.digest !== null) elsewhere.set(contentOf(object), other);
+  const judgeObject = (object: OtherObject) => check.judgeObject(object, elsewhere.get(contentOf(object)));
+  for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
+    onProgress(objects.push(object), total + lone.length);
+  const isComplete = isWholeList(listed);
+  const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
+  const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor;
+  if (!isKind(old.settings, 'pkcs11') && objects.some(isReplaced))
+    notes.push(
+      `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
+    );
+  if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
+  for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
+  for (const { settings, description } of others)
+    if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
+  await decisions.save();
+  const named = ({ settings, description }: BoundDevice) => ({
+    name: settings.name,
+    adapter: description.adapter,
+    serial: description.serial,
+  });
+  const simulated = [old, ...others].flatMap(({ settings, description }) =>
+    description.trust === 'simulated' ? [settings.name] : [],
+  );
+  const devices = { device: named(old), others: others.map(named), simulated };
+  const head = { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes } as const;
+  return { head, objects, explained: check.explained };
+}
+
+/** Takes each value out of the list, so that its memory is free as soon as it has been used. */
+function* drained<Value>(values: Value[]): Iterable<Value> {
+  values.reverse();
+  for (let value = values.pop(); value !== undefined; value = values.pop()) yield value;
+}
+
+/** True for an object that counts beside the keys. `destroyed` has the ids of the pairs that runs have destroyed. */
+export const standsAlone = (object: OtherObject, ledger: Ledger, destroyed: ReadonlySet<string>): boolean =>
+  object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && destroyed.has(object.id));
+
+const WITH_SAMPLE = { keepsSample: true };
+
+/** Node.js computes the tags of decisions in four threads. */
+const OBJECTS_AT_ONCE = 4;
+
+async function notesAbout(
+  { settings: { name }, description, device }: BoundDevice,
+  hasList: boolean,
+): Promise<string[]> {
+  const { adapter, scope } = description;
+  const unlisted = `keyferry has seen only keys on ${name}, because the adapter ${adapter} does not declare that it lists everything. Look for certificates and other objects with the tools of the device.`;
+  return [
+    ...(hasList ? [] : [unlisted]),
+    ...(scope === undefined ? [] : [`The check of ${name} speaks only for ${scope}.`]),
+    ...((await device.notes?.()) ?? []),
+  ];
+}
+
+const pinningNote = (names: readonly string[]): string =>
+  `A CA has certified the successors of ${quantity(names.length, 'signing key')} (${firstNames(names.toSorted(), 3)}). A verifier that has pinned an old key or certificate still needs the new one.`;
+
+/** A key service has the same AES key, but decrypts only what it has encrypted itself. */
+async function formatNotes(old: BoundDevice, other: BoundDevice, objects: readonly CheckedObject[]): Promise<string[]> {
+  const { device, description, settings } = other;
+  if (device.describeKek === undefined || description.adapter === old.description.adapter) return [];
+  const copies = objects.flatMap((object) => {
+    const { copy } = object.result;
+    return copy?.serial === description.serial && copy.type === 'aes' ? [copy] : [];
+  });
+  const [first] = copies;
+  if (
+    first === undefined ||
+    (await device.describeKek(refOn(other, { ...first, fingerprint: null }))).serviceFormat === undefined
+  )
+    return [];
+  return [
+    `${settings.name} has ${quantity(copies.length, 'AES key')} of ${old.settings.name}, but reads only its own format of ciphertext. If ${old.settings.name} has encrypted data with such a key, re-encrypt that data before ${old.settings.name} goes.`,
+  ];
+}
+
+/** Applications find a data object by its name, so the name has to be the same too. */
+const contentOf = ({ kind, id, label, digest }: OtherObject): string =>
+  isPublicObject({ kind }) ? `${kind}/${digest}` : `${kind}/${id}/${label}/${digest}`;
+
+class Check {
+  /** The names of the replaced signing keys that need no statement, because their verifiers trust a CA. */
+  readonly recertified: string[] = [];
+  /** The keys and other objects to explain. */
+  named: ReadonlySet<object> = new Set();
+  readonly explained = new Map<CheckedObject, Answers | undefined>();
+  readonly #answers = new Map<object, Answers>();
+  readonly #options: CheckOptions;
+  readonly #salt: string;
+  readonly #clock: CallClock;
+  readonly #decisions: Decisions;
+  readonly #gate: Gate;
+  readonly #gateWithSpares: Gate;
+
+  constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
+    const { old, others, spares, escrows, readers, ledger, openFolders } = options;
+    const gateOver = (devices: readonly BoundDevice[]): Gate =>
+      new Gate({
+        ledger,
+        openFolders,
+        escrows,
+        readers,
+        salt,
+        devices: new Map(devices.map((bound) => [bound.role, bound])),
+        now: () => clock.now(),
+      });
+    this.#options = options;
+    this.#salt = salt;
+    this.#clock = clock;
+    this.#decisions = decisions;
+    this.#gate = gateOver([old, ...others]);
+    this.#gateWithSpares = gateOver([old, ...others, ...spares]);
+  }
+
+  /** Returns the keys that somebody may need, sorted by label. Two copies of one key count once. */
+  async readKeys(): Promise<KeyRecord[]> {
+    const { old, others, ledger, onProgress } = this.#options;
+    const knows = ({ description }: BoundDevice) => description.capabilities.fingerprints;
+    const own = FINGERPRINT_METHODS.filter((method) => knows(old).includes(method));
+    const common = own.filter((method) => others.some((other) => knows(other).includes(method)));
+    const fingerprint = { salt: saltBytes(this.#salt), methods: [...new Set([...common, ...own])] };
+    const keys: KeyRecord[] = [];
+    const isNeeded = ({ isLogin, isCertificate, locator }: KeyRecord): boolean =>
+      !isLogin && !isCertificate && (ledger.isCounted(locator) || ledger.folders.opensBackup(locator));
+    for await (const batch of old.device.inventory({ classes: ['secret', 'private'], fingerprint }))
+      onProgress(keys.push(...batch.filter(isNeeded).map(listedRecord)), null);
+    keys.sort((a, b) => compareLocators(a.locator, b.locator));
+    return keys.filter(({ locator }, at) => {
+      const before = keys[at - 1];
+      return before === undefined || locator.fingerprint === null || compareLocators(before.locator, locator) !== 0;
+    });
+  }
+
+  async judgeKey(record: KeyRecord, certificates: readonly string[]): Promise<CheckResult> {
+    const result = await this.#ask(record).catch((error: unknown): CheckResult => {
+      if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+      return { finding: 'unreadable', reason: error.message.replace(/\.$/, '') };
+    });
+    const { old: holder, ledger } = this.#options;
+    const entry = ledger.findOrNamesake(record);
+    const earlier = entry?.decision;
+    const isSameSalt = ledger.checks.get(holder.description.serial)?.by.salt === this.#salt;
+    const [then, now] = [earlier?.fingerprint, record.locator.fingerprint];
+    const isEarlierAboutOther =
+      entry?.isOther(record) === true ||
+      Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
+    const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
+    const contents = () => [contentOfKey(key, this.#decisions.salt)];
+    return await this.#decided(result, { object: namedKey(record), earlier, isEarlierAboutOther, contents });
+  }
+
+  async judgeObject(listed: OtherObject, holder: BoundDevice | undefined): Promise<CheckedObject> {
+    const { owners: _owners, parts: _parts, problem, ...object } = listed;
+    const { old, ledger } = this.#options;
+    const result = ((): CheckResult => {
+      if (object.unlisted !== undefined)
+        return { finding: 'unreadable', reason: `keyferry could not list ${object.name}` };
+      if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
+      if (object.digest === null)
+        return { finding: 'unreadable', reason: problem ?? 'the device does not show its content' };
+      if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };
+      if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
+      return { finding: 'same', reason: `the same content is on ${holder.settings.name}` };
+    })();
+    const earlier = ledger.objects.get(objectName(old.description.serial, object))?.decision;
+    // With its salt, the digest of a data object would let people guess a short secret.
+    const other = isPublicObject(object) ? object : { ...object, digest: null };
+    const contents = () => contentsOfObject(listed, this.#decisions.salt);
+    return this.keepIfNamed(listed, { other, result: await this.#decided(result, { object, earlier, contents }) });
+  }
+
+  keepIfNamed(listed: object, checked: CheckedObject): CheckedObject {
+    if (this.named.has(listed)) this.explained.set(checked, this.#answers.get(listed));
+    return checked;
+  }
+
+  async #ask(record: KeyRecord): Promise<CheckResult> {
+    if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
+    const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
+    const { finding, lost, unshared, file, answers, isBlocked } = verdict;
+    if (this.named.has(record)) this.#answers.set(record, answers);
+    const reason = onlyCopy(verdict.reason);
+    if (finding === 'shared-name') return { finding, reason };
+    const copy = this.#keptCopy(verdict);
+    const result = { finding, reason, lost, unshared, ...(copy && { copy }) };
+    if (isBlocked) return file === undefined ? result : { ...result, file };
+    const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
+    if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(nameOfKey(record));
+    return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
+  }
+
+  #verdictOf(gate: Gate, record: KeyRecord): Promise<Verdict> {
+    const { old, consent } = this.#options;
+    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
+    return withRetry(this.#clock, () => (this.named.has(record) ? gate.explain(question) : gate.judge(question)));
+  }
+
+  /** Asks again with the spare devices, if the key has arrived and lacks only a second copy. */
+  async #withSpares(record: KeyRecord, verdict: Verdict): Promise<Verdict> {
+    const { finding, copy, salt } = verdict;
+    const needsSecondCopy = finding === 'service-need' || finding === 'other-format';
+    if (!needsSecondCopy || copy === undefined || this.#options.spares.length === 0) return verdict;
+    const spare = await this.#verdictOf(this.#gateWithSpares, record);
+    if (spare.finding !== 'same' && spare.finding !== 'lost-use') return verdict;
+    return { ...spare, copy, salt, unshared: undefined };
+  }
+
+  #keptCopy({ copy, salt }: Verdict): CheckResult['copy'] {
+    return copy && compactLocator(salt === this.#salt ? copy : { ...copy, fingerprint: null }, WITH_SAMPLE);
+  }
+
+  /** A row is bound also to an object that needs no decision now, because the object may need one after a change. */
+  async #decided(result: CheckResult, subject: Subject): Promise<CheckResult> {
+    const decision = await withRetry(this.#clock, () => this.#decisions.about(subject));
+    if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
+    if (decision !== 'changed') return { ...result, decision };
+    return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
+  }
+}

@@ -1,0 +1,223 @@
+/** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
+
+import type { BoundDevice } from '../../device/adapter.ts';
+import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../device/serial-numbers.ts';
+import { keys } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
+import { type Locator, locatorName } from '../../keys/key-record.ts';
+import { whyNoStatement } from '../../keys/statement.ts';
+import { isCleared } from '../../ledger/gate/findings.ts';
+import { readLeaveList } from '../../ledger/leave-list.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import { writeRecord } from '../../ledger/records.ts';
+import { consentIn } from '../../ledger/run-facts.ts';
+import {
+  returnAdvice,
+  rollbacksOf,
+  runsBeforeReturn,
+  runsOf,
+  type WayBack,
+  wayBackFor,
+} from '../../ledger/way-back.ts';
+import { refuseTrustInput } from '../../playbook/migration-file.ts';
+import type { ExplainedObject } from '../../report/documents.ts';
+import { suggestion } from '../../schema/nearest.ts';
+import type { Caller, SessionOptions } from '../../session/caller.ts';
+import { withDevicePool } from '../../session/caller.ts';
+import { folderOpener } from '../../session/devices/folder-checks.ts';
+import { deviceOpener, namedDevice, openDevices } from '../../session/devices/open-devices.ts';
+import { withEscrows } from '../../session/devices/open-escrows.ts';
+import { withReaders } from '../../session/devices/open-readers.ts';
+import { withDevicesBySerial } from '../../session/devices/result-devices.ts';
+import { readDevices } from '../../session/project/read-devices.ts';
+import { ledgerIn } from '../../session/project/read-ledger.ts';
+import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
+import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
+
+export interface CheckResult {
+  readonly report: CheckReport;
+  readonly objects: readonly CheckedObject[];
+  /** The rows of the list `leave` that name no object of the device. */
+  readonly unusedRows: readonly string[];
+  /** Only with `explain`. */
+  readonly explained: readonly ExplainedObject[] | undefined;
+}
+
+interface Names {
+  readonly old: string;
+  readonly others: readonly string[];
+}
+
+type CheckOptions = SessionOptions & { readonly leave?: string | undefined; readonly explain?: string | undefined };
+
+/** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
+export function checkOldDevice(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
+  // In a pool, each key is read once, however many questions the gate has about it.
+  return withDevicePool(caller, {}, (pooled) => check(pooled, names, options));
+}
+
+async function check(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
+  const file = await readDevices(options);
+  const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
+  if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
+  requireConsents(options.input);
+  const ledger = await ledgerIn(options.home, options);
+  const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
+  const list = options.leave ?? migration?.choices?.leave;
+  const leave = list === undefined ? null : readLeaveList(list);
+  const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
+  let opened = await openDevices(caller, settings, open);
+  try {
+    const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
+    if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
+    requireOtherDevices(old, others);
+    const request = { old: [old], ledger, known: file.devices, open };
+    const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
+    opened = all;
+    const serials = sparesOf(old, ledger, escrows);
+    opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
+    const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
+    const display = await caller.showReading('keys');
+    const openFolders = folderOpener({ caller, known: file.devices, open });
+    const checked = await checkDevice({
+      openFolders,
+      old,
+      others,
+      spares,
+      escrows,
+      readers,
+      ledger,
+      leave,
+      home: options.home,
+      consent: consentIn(options.input),
+      explain: options.explain,
+      onProgress: display.show,
+    }).finally(display.stop);
+    // This check would replace the record that it does not understand, or a check that has understood it.
+    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
+    const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
+    const results = checked.objects.map(({ result }) => result);
+    const consent = { allowed, migration: migration?.file };
+    const switchedOff = switchedOffUses(checked, ledger, allowed);
+    const lostUses = switchedOff ?? lostUsesOf(results, consent);
+    const lostUsesIn = ({ result }: CheckedObject) =>
+      switchedOff ?? lostUsesOf([{ ...result, finding: 'lost-use' }], consent);
+    const report = checkReport(checked.head, checked.objects.map(checkRow), ledger);
+    return {
+      report: {
+        ...report,
+        notes: [...report.notes, ...wayBackNotes(checked, ledger), ...forgottenRetirementNotes(checked, ledger)],
+        lostUses,
+      },
+      objects: checked.objects,
+      unusedRows: leave?.unused ?? [],
+      explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
+    };
+  } finally {
+    await opened.close();
+  }
+}
+
+async function explainedIn(
+  { objects, explained }: CheckedDevice,
+  lostUsesIn: (object: CheckedObject) => LostUses | undefined,
+): Promise<readonly ExplainedObject[]> {
+  const { explainedObject } = await import('./explanation.ts');
+  return objects
+    .filter((object) => explained.has(object))
+    .map((object) => explainedObject({ object, answers: explained.get(object) }, lostUsesIn(object)));
+}
+
+/** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */
+function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readonly string[]): LostUses | undefined {
+  const weak = new Set<string>();
+  for (const object of checked.objects)
+    if ('key' in object && object.result.finding === 'lost-use' && !isCleared(object.result))
+      weak.add(locatorName(object.key.locator));
+  if (weak.size === 0) return undefined;
+  const devices = { from: checked.head.device.name, to: checked.head.others.map(({ name }) => name) };
+  const runs = runsBeforeReturn(ledger, devices, (key: Locator) => weak.has(locatorName(key)));
+  return runs.length === 0 ? undefined : { allowLost: allowed.join(','), text: returnAdvice(runs) };
+}
+
+/** Names the rollbacks for keys that are needed again after their retirement has begun. */
+function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const serials = head.others.map(({ serial }) => serial);
+  const ways: WayBack[] = [];
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || isCleared(object.result)) continue;
+    const entry = ledger.find(object.key);
+    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
+    if (runsOf([way]).length === 0) continue;
+    ways.push(way);
+    labels.push(checkRow(object).label);
+  }
+  if (labels.length === 0) return [];
+  const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
+  return [
+    `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+  ];
+}
+
+/** No playbook adopts a successor for a key without a use, so only the tools of the device lead on. */
+function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || object.result.finding !== 'other-key' || isCleared(object.result)) continue;
+    if (object.key.uses.length === 0 && !ledger.find(object.key)?.isSwitchedOff) labels.push(checkRow(object).label);
+  }
+  if (labels.length === 0) return [];
+  return [
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. Use the state directory of the migration. If it is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt the successors.`,
+  ];
+}
+
+/** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
+function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: SessionOptions['input']): void {
+  for (const [name, text] of Object.entries({ elsewhere, trust })) {
+    const why = text === '' ? null : whyNoStatement(text, name);
+    if (why === null) continue;
+    throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
+      hint: 'Write in your own words what is true, and who says so.',
+    });
+  }
+  const unknown = lossesIn(losses).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
+  if (unknown !== undefined)
+    throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
+      hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
+    });
+}
+
+/** Two names in the devices file can stand for one token. */
+function requireOtherDevices(old: BoundDevice, others: readonly BoundDevice[]): void {
+  const same = others.find(({ description }) => isOneDevice(description.serial, old.description.serial));
+  if (same === undefined) return;
+  if (same.settings.name !== old.settings.name && isConstantSerial(old.description.serial))
+    throw new KeyferryError(
+      'usage',
+      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was checked.`,
+      { hint: `${WAY_TO_TWO_DEVICES}.` },
+    );
+  throw new KeyferryError(
+    'usage',
+    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was checked.`,
+    {
+      hint: 'Name the old device first, and then the devices that have its keys now.',
+    },
+  );
+}
+
+/** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
+function sparesOf({ description }: BoundDevice, ledger: Ledger, escrows: readonly BoundDevice[]): ReadonlySet<string> {
+  const serials = new Set<string>();
+  for (const key of ledger.hasServices ? ledger.keys() : []) {
+    if (key.locator.serial !== description.serial || key.service === undefined) continue;
+    for (const { kind, state, locator } of key.arrivals)
+      if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
+  }
+  for (const escrow of escrows) serials.delete(escrow.description.serial);
+  return serials;
+}

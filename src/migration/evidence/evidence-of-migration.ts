@@ -1,0 +1,146 @@
+/**
+ * Creates the files for the evidence of a whole migration: the overview, the last check of each old device, and the
+ * files of every run. It also says plainly what the checks do not prove.
+ */
+import { count, keys, time } from '../../encoding/quantities.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { CheckSummary } from '../../ledger/ledger.ts';
+import { readRecord, recordPaths } from '../../ledger/records.ts';
+import { type AllRuns, allRunsCsv, allRunsPage, overrideSentences } from '../../report/all-runs.ts';
+import { overviewJson } from '../../report/overview-parts.ts';
+import { type KnownRuns, overviewOf } from '../../standing/overview.ts';
+import { lastWorkOf, type RunRecord } from '../../standing/run-record.ts';
+import type { NewFile } from '../../storage/write-file.ts';
+import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
+import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
+
+/** Sentences for the screen, for VERIFY.txt and for the JSON record. */
+export interface MigrationState {
+  /** The checks that found no object for which their device was needed. */
+  readonly checks: readonly string[];
+  /** A check is missing, outdated or simulated, or it has found objects that need their device. */
+  readonly warnings: readonly string[];
+  readonly overrides: readonly string[];
+}
+
+export function stateOf({ ledger, records }: KnownRuns): MigrationState {
+  const checks: string[] = [];
+  const warnings: string[] = [];
+  for (const { device, isLeaving } of ledger.oldDevices)
+    if (isLeaving && !ledger.checks.has(device.serial))
+      warnings.push(`No check of ${device.name} is recorded, so nothing here shows that it can go.`);
+  if (ledger.checks.size + warnings.length === 0)
+    warnings.push('No check is recorded, so nothing here shows that a device can go.');
+  for (const check of ledger.checks.values()) {
+    const { device, at, open, total, simulated } = check;
+    const found = open === 0 ? 'no object' : `${count(open)} of ${keys(total, 'object')}`;
+    (open === 0 ? checks : warnings).push(
+      `The check of ${time(at)} found ${found} for which ${device.name} was needed.`,
+    );
+    checks.push(...check.notes);
+    if (simulated.length > 0)
+      warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
+    const later = runsAfter(check, records);
+    if (later.length > 0)
+      warnings.push(
+        `The check of ${device.name} is outdated, because these runs have worked since: ${later.join(', ')}.`,
+      );
+  }
+  return { checks, warnings, overrides: overrideSentences(records) };
+}
+
+const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
+
+/** The items of `record` can be read until `close` is called. */
+export interface OpenRun {
+  readonly record: RunRecord;
+  readonly proof: JournalProof;
+  close(): Promise<void>;
+}
+
+interface Migration {
+  readonly home: string;
+  readonly known: KnownRuns;
+  readonly all: AllRuns;
+  readonly state: MigrationState;
+  readonly openRun: (run: string) => Promise<OpenRun>;
+}
+
+/** Opens one run after the other, so that only one record is in memory. */
+export async function* migrationFiles({ home, known, all, state, openRun }: Migration): AsyncIterable<NewFile> {
+  const overview = overviewOf(known);
+  yield { name: 'report.html', content: inBlocks(allRunsPage(all, overview, state.warnings)) };
+  // The page names the SHA-256 of this list.
+  yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };
+  all.latest.clear();
+  yield jsonFile(OVERVIEW, { ...overviewJson(overview, { items: true, carried: '' }), ...state });
+  yield* checkFiles(home, known);
+  for (const seen of known.records) {
+    const { record, proof, close } = await openRun(seen.run);
+    try {
+      if (record.sessions.length !== seen.sessions.length || record.checks.length !== seen.checks.length)
+        throw changedMeanwhile(`Run ${seen.run}`);
+      for await (const { name, content } of runFiles(record, proof))
+        yield { name: `${RUNS}/${seen.run}/${name}`, content };
+    } finally {
+      await close();
+    }
+  }
+}
+
+const changedMeanwhile = (what: string): KeyferryError =>
+  new KeyferryError('run-held', `${what} has changed while keyferry read it. Nothing was written.`, {
+    hint: 'Write the evidence again when no other command is running.',
+  });
+
+const jsonFile = (name: string, value: WithItems): NewFile => ({ name, content: inBlocks(jsonLines(value)) });
+
+type WithItems = Readonly<Record<string, unknown>> & { readonly items?: readonly object[] };
+
+function* jsonLines({ items = [], ...rest }: WithItems): Iterable<string> {
+  yield JSON.stringify({ ...rest, items: [] }).slice(0, -']}'.length);
+  for (const [index, item] of items.entries()) yield `${index === 0 ? '' : ','}${JSON.stringify(item)}`;
+  yield ']}';
+}
+
+/** The stored record of a check has a salt and fingerprints, so the folder gets only its report. */
+async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncIterable<NewFile> {
+  let number = 0;
+  for (const path of await recordPaths(home)) {
+    const { head, lines } = await readRecord(path);
+    if (head.kind !== 'check') continue;
+    const check = ledger.checks.get(head.device.serial);
+    // A check with swapped names is no part of the migration.
+    if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving === false) continue;
+    if (check?.at !== head.at) throw changedMeanwhile(`The check of ${head.device.name}`);
+    const rows: CheckRow[] = [];
+    for await (const { result, ...object } of lines())
+      if (result !== undefined) rows.push(checkRow({ ...object, result }));
+    const report = checkReport(head, rows, ledger);
+    number += 1;
+    yield jsonFile(`checks/${number}-${head.device.name.replace(/[^\w.-]/g, '_')}.json`, {
+      ...checkJson(report),
+      devices: [head.device, ...head.others],
+      laterRuns: runsAfter(check, records),
+      items: report.groups.flatMap((group) => group.rows),
+    });
+  }
+}
+
+export const subjectOfMigration = ({ checks, warnings, overrides }: MigrationState): Subject => ({
+  opening: `This folder shows a whole migration with keyferry. report.html is for reading.
+${OVERVIEW} and keys.csv say where each object is. The folder "checks" has the
+last check of each old device, and "${RUNS}" has the record of every run.
+
+${[...warnings, ...checks, ...overrides].map(listItem).join('\n')}`,
+  approvals: `Each .txt file in a folder "approvals" is a statement that an approver signed.
+It must name the same run and plan as the file ${PROOF} of its run.
+A statement without a run must name the migration-plan of that file.`,
+  noApprovals: 'Nobody: no playbook needed an approval.',
+  journal: `Each ${PROOF} has the hash of the last entry in the journal of its run.`,
+});
+
+/** Auditors run the indented lines of VERIFY.txt, so no text of an operator may begin such a line. */
+const listItem = (text: string): string =>
+  `- ${text.replace(/[\s\p{Cc}]+/gu, ' ').replace(/(.{1,76})(?: |$)/g, '$1\n  ')}`.trimEnd();

@@ -1,0 +1,45 @@
+/** Reads a state directory for the screens and pages about all its runs. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { AllRuns } from '../../report/all-runs.ts';
+import { findRun } from '../../session/project/find-run.ts';
+import { forEachRun, knownRuns, unreadableRuns } from '../../session/project/read-ledger.ts';
+import { nextOfMigration } from '../../standing/next-command.ts';
+import { type Overview, overviewOf } from '../../standing/overview.ts';
+import { placesIn } from '../../standing/places.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
+
+/** Rejects with `run-unknown` if there is neither a run nor a check. */
+export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
+  const known = await knownRuns(home, use);
+  const places = placesIn(known.ledger);
+  const next = nextOfMigration(known, {}, places);
+  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)
+    await findRun(home, undefined, next?.command ?? undefined);
+  const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
+  return overviewOf({ ...known, manifest, next }, places);
+}
+
+const MANIFEST = 'files.csv';
+
+/** Finds the list of files that people have prepared in the folder of the migration, or in one of its folders. */
+function manifestBeside(home: string): string | undefined {
+  const folder = dirname(resolve(home));
+  try {
+    const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    const paths = ['.', ...folders.map(({ name }) => name)].map((name) => join(folder, name, MANIFEST));
+    const [found, ...others] = paths.filter((path) => existsSync(path));
+    return found === undefined || others.length > 0 ? undefined : relative('.', found);
+  } catch {
+    // The overview then suggests the usual name.
+    return undefined;
+  }
+}
+
+/** Runs that cannot be read are named in `unreadable`. Rejects with `run-unknown` if there are no runs. */
+export async function allRunsIn(home: string, isMapping = false): Promise<AllRuns> {
+  await findRun(home);
+  const all = new AllRuns(isMapping);
+  all.unreadable.push(...unreadableRuns(await forEachRun(home, (record) => all.add(record))));
+  return all;
+}

@@ -1,0 +1,46 @@
+/** Finds the folder of the migration for a command that is typed in that folder, or below it. */
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { orError } from '../../errors/or-error.ts';
+import { type Migration, readMigration } from '../../playbook/migration-file.ts';
+import { requireTrustworthy } from '../../storage/trusted-file.ts';
+import type { SessionOptions } from '../caller.ts';
+import { isMigrationFile, USUAL_MIGRATION } from './read-migration.ts';
+
+/**
+ * Returns the relative path of the nearest folder with migration.yaml. A folder with devices or runs of its own ends
+ * the search, so that a command in a rehearsal never reaches the real devices above it.
+ */
+export function findProject(
+  names: { readonly devices: string; readonly home: string },
+  { isOnlyHere }: { readonly isOnlyHere: boolean },
+): string | undefined {
+  for (let folder = '.'; ; folder = join(folder, '..')) {
+    const file = join(folder, USUAL_MIGRATION);
+    if (isMigrationFile(file)) {
+      // Another user may have put the file into a shared folder, such as /tmp.
+      if (folder !== '.') requireTrustworthy(file, { isSecret: false });
+      return folder;
+    }
+    const isOwn = isOnlyHere || existsSync(join(folder, names.devices)) || hasRecords(join(folder, names.home));
+    if (isOwn || resolve(folder) === resolve(folder, '..')) return undefined;
+  }
+}
+
+/** A command that has only looked for runs leaves an empty state directory. One that cannot be read may have runs. */
+function hasRecords(home: string): boolean {
+  try {
+    return (
+      existsSync(home) && readdirSync(home).some((name) => name !== 'runs' || readdirSync(join(home, name)).length > 0)
+    );
+  } catch {
+    return true;
+  }
+}
+
+/** For commands that also work without a migration. Returns undefined if the folder has none that can be read. */
+export function usualMigration({ folder }: Pick<SessionOptions, 'folder'>): Migration | undefined {
+  const migration = folder === undefined ? undefined : orError(() => readMigration(join(folder, USUAL_MIGRATION)));
+  return migration instanceof KeyferryError ? undefined : migration;
+}

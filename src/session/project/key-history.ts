@@ -1,0 +1,37 @@
+/** Looks up what other runs of a state directory did with keys, where that is quicker than reading the whole ledger. */
+import { isKeyRef, locatorName } from '../../keys/key-record.ts';
+import type { PlanHead } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
+import { runsIn } from './find-run.ts';
+import { readRun } from './read-run.ts';
+
+/**
+ * Returns the target keys of later runs, and the keys that they retired, each with the id of its run. Ids begin with
+ * the start time, so later runs have greater ids.
+ */
+export async function laterCopies(home: string, run: string): Promise<ReadonlyMap<string, string>> {
+  const copies = new Map<string, string>();
+  for (const later of (await runsIn(home)).filter((other) => other > run)) {
+    await readRun(home, later, async (journal) => {
+      const isRetiring = workOf(journal.head().plan as PlanHead).kind === 'retire';
+      for await (const { target, item } of journal.items(['migrated', 'replaced', 'needs-attention'])) {
+        if (isRetiring && item.source.kind === 'key') copies.set(locatorName(item.source.record.locator), later);
+        const key = { kind: 'key', ...(target as object | null) };
+        if (isKeyRef(key) && key.locator !== undefined) copies.set(locatorName(key.locator), later);
+      }
+    });
+  }
+  return copies;
+}
+
+/**
+ * True if a run has retired keys. Most of them have no fingerprint any more, so only earlier runs know where their
+ * copies are.
+ */
+export async function hasRetiredKeys(home: string): Promise<boolean> {
+  for (const run of await runsIn(home)) {
+    const isRetiring = readRun(home, run, async (journal) => workOf(journal.head().plan as PlanHead).kind === 'retire');
+    if (await isRetiring.catch(() => false)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,103 @@
+/** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { keysSince } from '../../ledger/first-reading.ts';
+import { Ledger } from '../../ledger/ledger.ts';
+import { addRecord } from '../../ledger/record-facts.ts';
+import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
+import { addRun } from '../../ledger/run-facts.ts';
+import type { KnownRuns } from '../../standing/overview.ts';
+import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
+import { loadFileJob } from './file-job.ts';
+import { runsIn } from './find-run.ts';
+import { type GivenMigration, readMigrations } from './read-migration.ts';
+import { readRun } from './read-run.ts';
+
+/** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
+export async function forEachRun(
+  home: string,
+  use: (record: RunRecord) => Promise<void>,
+): Promise<ReadonlyMap<string, KeyferryError>> {
+  const errors = new Map<string, KeyferryError>();
+  for (const run of (await runsIn(home)).toReversed()) {
+    try {
+      await readRun(home, run, (journal, isOwned) => use(readRunRecord(journal, isOwned)));
+    } catch (error) {
+      if (!(error instanceof KeyferryError)) throw error;
+      errors.set(run, error);
+    }
+  }
+  return errors;
+}
+
+export const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
+  [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
+
+/** `use` gets each run while its journal is open. */
+export async function knownRuns(
+  home: string,
+  use?: (record: RunRecord) => Promise<void>,
+  given: GivenMigration = {},
+): Promise<KnownRuns> {
+  const ledger = await withMigrations(home, given);
+  ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
+  const records: RunRecord[] = [];
+  const wavesOfRuns = new Map<string, string>();
+  const errors = await forEachRun(home, async (record) => {
+    records.push(record);
+    const wave = record.isOver || record.plan.migration === undefined ? undefined : await onlyWaveOf(record);
+    if (wave !== undefined) wavesOfRuns.set(record.run, wave);
+    const job = typeof record.plan.inputs.manifest === 'string' ? await loadFileJob() : null;
+    await addRun(ledger, record, job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files)));
+    await use?.(record);
+  });
+  ledger.unreadable.push(...errors.keys());
+  const unreadable = unreadableRuns(errors);
+  const noteUnreadable = (error: unknown): undefined => {
+    if (!(error instanceof KeyferryError)) throw error;
+    unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
+    if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
+  };
+  for (const error of await unknownFiles(home)) noteUnreadable(error);
+  const stored: StoredRecord[] = [];
+  for (const path of await recordPaths(home))
+    stored.push(...[(await readRecord(path).catch(noteUnreadable)) ?? []].flat());
+  for (const record of stored.sort((a, b) => a.head.at - b.head.at))
+    await addRecord(ledger, record).catch(noteUnreadable);
+  if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
+  return { ledger, records, unreadable, wavesOfRuns };
+}
+
+async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
+  let only: string | undefined;
+  for await (const { item } of record.items()) {
+    const { source } = item;
+    // A public key has no row of its own.
+    if (source.kind !== 'key' || source.record.class === 'public') continue;
+    only ??= source.wave;
+    if (source.wave === undefined || source.wave.toLowerCase() !== only?.toLowerCase()) return undefined;
+  }
+  return only;
+}
+
+async function withMigrations(home: string, given: GivenMigration): Promise<Ledger> {
+  const ledger = new Ledger();
+  let found = await readMigrations(home, given);
+  let reading: Promise<void> | undefined;
+  const readAgain = async (): Promise<void> => {
+    found = await readMigrations(home, given).finally(() => {
+      reading = undefined;
+    });
+    ledger.migrations = found.migrations;
+  };
+  ledger.migrations = found.migrations;
+  ledger.refresh = async () => {
+    while (found.hasChanged()) {
+      reading ??= readAgain();
+      await reading;
+    }
+  };
+  return ledger;
+}
+
+export const ledgerIn = async (home: string, given: GivenMigration = {}): Promise<Ledger> =>
+  (await knownRuns(home, undefined, given)).ledger;

@@ -1,0 +1,243 @@
+/**
+ * Finds the migrations of a state directory, and reads each with its lists for the gate. Commands record where the file
+ * of their migration is, so that every later check and run finds it, from any folder.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { mkdir, readdir, rm } from 'node:fs/promises';
+import { dirname, join, relative, resolve } from 'node:path';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError, orError } from '../../errors/or-error.ts';
+import { Problems, reasonIn } from '../../errors/problems.ts';
+import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
+import { readLeaveList } from '../../ledger/leave-list.ts';
+import { consentIn } from '../../ledger/run-facts.ts';
+import { trustFinder } from '../../ledger/trust-statements.ts';
+import { rowFinder } from '../../plan/listed-keys.ts';
+import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
+import { openHome } from '../../storage/home.ts';
+import { readRegularFile } from '../../storage/read-file.ts';
+import { decodeText, readSource } from '../../storage/text.ts';
+import { fileError, writeWholeFile } from '../../storage/write-file.ts';
+import type { SessionOptions } from '../caller.ts';
+import { loadFileJob } from './file-job.ts';
+
+const FORMAT = 1;
+const FOLDER = 'migrations';
+export const USUAL_MIGRATION = 'migration.yaml';
+
+/** The migration that a command names, and the inputs that it lays over those of the file. */
+export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs'>;
+
+interface MigrationRecord {
+  readonly format: typeof FORMAT;
+  readonly migration: string;
+  readonly from: string;
+  /** Relative to the state directory, so that a project can be moved and copied. */
+  readonly file: string;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+}
+
+/** A place where the file of a migration may be. */
+interface Place {
+  readonly path: string;
+  /** The path of the record that names this place. */
+  readonly recordPath?: string;
+  /** Absent if the record cannot be read. */
+  readonly record?: MigrationRecord;
+}
+
+const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
+const shown = (path: string): string => relative('.', path);
+
+/** Also forgets the earlier places of this migration at which its file no longer is. */
+export async function recordMigration(home: string, { file, migration, from }: Migration): Promise<void> {
+  const { path } = await openHome(home);
+  // A link to the file is not followed, because the paths in the file begin at the folder of the link.
+  const place = relative(path, resolve(realPath(dirname(file)), relative(dirname(file), file)));
+  const record: MigrationRecord = { format: FORMAT, migration, from, file: place, at: Date.now() };
+  const name = createHash('sha256').update(place).digest('hex').slice(0, 16);
+  try {
+    await mkdir(join(path, FOLDER), { recursive: true, mode: 0o700 });
+    await writeWholeFile(join(path, FOLDER, `${name}.json`), `${JSON.stringify(record)}\n`);
+    for (const earlier of await recordedPlaces(home))
+      if (earlier.record?.migration === migration && earlier.recordPath !== undefined && !existsSync(earlier.path))
+        await rm(earlier.recordPath, { force: true });
+  } catch (error) {
+    throw fileError(error, `The place of ${file} cannot be recorded in ${home}`);
+  }
+}
+
+/** Newest first. */
+async function recordedPlaces(home: string): Promise<readonly Place[]> {
+  const folder = join(realPath(home), FOLDER);
+  const names = await (existsSync(folder) ? readdir(folder) : Promise.resolve([])).catch((error: unknown) => {
+    throw fileError(error, `${folder} cannot be read`);
+  });
+  const places = names
+    .filter((name) => /^[0-9a-f]{16}\.json$/.test(name))
+    .map((name): Place => {
+      const recordPath = join(folder, name);
+      const record = readRecord(recordPath);
+      return { path: record ? resolve(realPath(home), record.file) : recordPath, recordPath, record };
+    });
+  return places.sort((one, other) => (other.record?.at ?? 0) - (one.record?.at ?? 0));
+}
+
+function readRecord(path: string): MigrationRecord | undefined {
+  try {
+    const record = JSON.parse(readRegularFile(path).toString()) as MigrationRecord;
+    const isWhole = [record.migration, record.from, record.file].every((each) => typeof each === 'string');
+    return record.format === FORMAT && isWhole ? record : undefined;
+  } catch {
+    // The caller blocks all keys for a record that it cannot read.
+    return undefined;
+  }
+}
+
+/** People can have given this name to a playbook. A file that cannot be read may be a migration. */
+export function isMigrationFile(path: string): boolean {
+  if (!existsSync(path)) return false;
+  const text = orError(() => decodeText(readSource(path), path, new Problems()));
+  return typeof text !== 'string' || !/^["']?playbook["']?\s*:/m.test(text);
+}
+
+/** For arguments that name a playbook or a migration. Only a file with the field `migration` counts here. */
+export function saysMigration(path: string): boolean {
+  const text = existsSync(path) ? orError(() => decodeText(readSource(path), path, new Problems())) : undefined;
+  return typeof text === 'string' && /^["']?migration["']?\s*:/m.test(text) && isMigrationFile(path);
+}
+
+export interface FoundMigrations {
+  /** The one that the command names comes first. */
+  readonly migrations: readonly CurrentMigration[];
+  /** True if one of their files has changed since it was read. */
+  hasChanged(): boolean;
+}
+
+/** A file that cannot be read is no error here. It becomes a `problem`, for which the gate blocks keys. */
+export async function readMigrations(home: string, given: GivenMigration = {}): Promise<FoundMigrations> {
+  const versions = new Map<string, string>();
+  const watch = (path: string): string => {
+    versions.set(path, versionOf(path));
+    return path;
+  };
+  watch(join(home, FOLDER));
+  const nearby = [resolve(USUAL_MIGRATION), join(dirname(resolve(home)), USUAL_MIGRATION)].map(watch);
+  const places: readonly Place[] = [
+    ...(given.migrationFile === undefined ? [] : [{ path: resolve(given.migrationFile) }]),
+    ...(await recordedPlaces(home)),
+    ...nearby.filter(isMigrationFile).map((path) => ({ path })),
+  ];
+  const migrations: CurrentMigration[] = [];
+  const missing: CurrentMigration[] = [];
+  const seen = new Set<string>();
+  for (const place of places) {
+    if (seen.has(realPath(place.path))) continue;
+    seen.add(realPath(watch(place.path)));
+    const isDamaged = place.recordPath !== undefined && place.record === undefined;
+    const read = isDamaged ? null : orError(() => readMigration(place.path));
+    if (read === null || read instanceof KeyferryError) {
+      (existsSync(place.path) ? migrations : missing).push(unreadable(place, read));
+      continue;
+    }
+    const typed = given.migrationFile !== undefined && place === places[0] ? given.migrationInputs : {};
+    const isReplaced = migrations.some(({ name }) => name === read.migration);
+    migrations.push({
+      name: read.migration,
+      file: shown(place.path),
+      from: read.from,
+      manifest: read.data === undefined ? undefined : await rowsOf(watch(read.data)),
+      deks: read.deks === undefined ? undefined : await rowsOf(watch(read.deks)),
+      ...(isReplaced ? {} : { choices: await choicesOf(read, { ...inputsOf(read), ...typed }, watch) }),
+    });
+  }
+  return {
+    migrations: [...migrations, ...missing.filter(({ name }) => migrations.every((found) => found.name !== name))],
+    hasChanged: () => [...versions].some(([path, version]) => versionOf(path) !== version),
+  };
+}
+
+async function rowsOf(manifest: string): Promise<CurrentMigration['manifest']> {
+  const { ManifestRows, files } = await loadFileJob();
+  return new ManifestRows(manifest, files);
+}
+
+function versionOf(path: string): string {
+  try {
+    const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+    return stats === undefined ? 'missing' : `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
+  } catch {
+    return 'unreadable';
+  }
+}
+
+/** `error` is null if the record itself cannot be read. */
+function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryError | null): CurrentMigration {
+  const file = shown(path);
+  const naming = 'keyferry check --migration FILE';
+  const problem =
+    error === null
+      ? `the record ${file} cannot be read, and its migration may need the key; delete the record, then run: ${naming}`
+      : record !== undefined && !existsSync(path)
+        ? `the migration ${record.migration} may need it, and its file ${file} is missing; name its new place with: ${naming}; if the migration is given up, delete ${shown(recordPath)}`
+        : `the migration ${file} may need it, and cannot be read (${reasonIn(error)}); correct the file`;
+  return { name: record?.migration ?? null, file, from: record?.from ?? null, problem };
+}
+
+async function choicesOf(
+  { approval, keys, certificates, sheet, leave, escrow, to, trust = [] }: Migration,
+  inputs: Readonly<Record<string, string>>,
+  watch: (path: string) => string,
+): Promise<Choices> {
+  const list = keys === undefined ? undefined : await readRows(watch(keys), sheet).catch(operatorError);
+  const [rowOf, waves] = list === undefined || list instanceof KeyferryError ? [list, []] : [list.rowOf, list.waves];
+  if (leave !== undefined) watch(leave);
+  // Most commands never ask for this list.
+  let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
+  const namedTrust = trustFinder(trust);
+  return {
+    ...consentIn(inputs),
+    leave,
+    certificates,
+    escrow,
+    to,
+    inputs,
+    waitingDays: /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined,
+    hasWaitingTime: inputs.after_days !== undefined,
+    quorum: approval?.quorum ?? 0,
+    waves,
+    waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),
+    whyUnlisted(key, planned) {
+      if (keys === undefined || rowOf === undefined) return null;
+      if (rowOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(rowOf)})`;
+      const wave = rowOf(key)?.wave;
+      if (wave === undefined) return `it is no longer in ${shown(keys)}`;
+      const isMoved = planned !== undefined && wave.toLowerCase() !== (planned.wave ?? '').toLowerCase();
+      return isMoved ? `it is in another wave of ${shown(keys)} now` : null;
+    },
+    newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
+    statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
+    trustIn(key) {
+      const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;
+      return inRow === undefined ? namedTrust(key) : [inRow, ...namedTrust(key)];
+    },
+    whyLeft(key) {
+      if (leave === undefined) return null;
+      leaveList ??= orError(() => readLeaveList(leave));
+      if (leaveList instanceof KeyferryError) return `the list under leave cannot be read (${reasonIn(leaveList)})`;
+      const decision = leaveList.find(key);
+      return decision === undefined ? null : `it is left behind by ${decision.by}: ${decision.reason}`;
+    },
+  };
+}
+
+async function readRows(
+  path: string,
+  sheet: string | undefined,
+): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[] }> {
+  const { readKeyList, wavesOf } = await import('../../plan/read-key-list.ts');
+  const list = await readKeyList(path, { sheet });
+  return { rowOf: rowFinder(list), waves: wavesOf(list.rows) };
+}

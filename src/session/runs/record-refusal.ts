@@ -1,0 +1,20 @@
+/** A run that its plan blocks gets no journal. This file records the lost copies that the plan has seen. */
+import { viewOf } from '../../ledger/entry.ts';
+import { writeRecord } from '../../ledger/records.ts';
+import type { Plan } from '../../plan-model/model.ts';
+
+export async function recordRefusal(home: string, { head, items }: Plan): Promise<void> {
+  const lines = items.flatMap(({ refutes, source }) =>
+    refutes && source.kind === 'key' ? [{ key: viewOf(source.record), isCertified: false }] : [],
+  );
+  const devices = head.devices.map(({ name, adapter, serial }) => ({ name, adapter, serial }));
+  const device = devices.find(({ serial }) => serial === lines[0]?.key.locator.serial);
+  if (device === undefined) return;
+  const others = devices.filter(({ serial }) => serial !== device.serial);
+  const size = { isComplete: false, total: lines.length };
+  await writeRecord(
+    home,
+    { kind: 'refusal', at: Date.parse(head.createdAt), device, others, salt: '', ...size },
+    lines,
+  );
+}

@@ -1,0 +1,51 @@
+/** Finds out what the rollback of a run would do, and does it for the keys that the operator has agreed to. */
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { PlanHead } from '../../plan-model/model.ts';
+import { nounOf, type Work } from '../../plan-model/work.ts';
+import type { RollbackDocument } from '../../report/documents.ts';
+import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
+import type { RunResult } from '../../workflows/engine.ts';
+import { previewRollback, resumeRun } from '../../workflows/engine.ts';
+import { type Caller, type SessionOptions, withProgress } from '../caller.ts';
+import { laterCopies } from '../project/key-history.ts';
+import { takeRun } from './continue-run.ts';
+import type { Follow } from './start-run.ts';
+
+export interface ReadyRollback {
+  /** The devices are asked while these are read. */
+  readonly items: AsyncIterable<RollbackItem>;
+  /** `keys` are indexes of `items`. The gate is asked again for each of them. */
+  start(keys: readonly number[], follow: Follow): Promise<RunResult>;
+}
+
+/** No other run can change the devices while `use` works. Rejects with `usage` if the run has not ended. */
+export const withRollback = <Result>(
+  caller: Caller,
+  options: SessionOptions & { readonly override?: string },
+  run: string,
+  use: (ready: ReadyRollback) => Promise<Result>,
+): Promise<Result> =>
+  takeRun(caller, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
+    const ready = { ...taken, override: options.override, laterCopies: await laterCopies(options.home, run) };
+    const { journal } = taken.owned;
+    const items = await previewRollback(ready);
+    const display = await caller.showReading(`${nounOf(journal.head().plan as PlanHead)}s`);
+    return await use({
+      items: withProgress(items, display, journal.counts().total),
+      start: (keys, follow) =>
+        follow((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys })),
+    });
+  });
+
+export const nothingToRollBack = (run: string): KeyferryError =>
+  new KeyferryError('plan-blocked', `Nothing of run ${run} can be rolled back. Nothing was changed.`, {
+    hint: `See why: keyferry rollback ${run} --dry-run --items`,
+  });
+
+export function rollbackJson(
+  { key, label, objects, stays, overridden, isScheduled }: RollbackItem,
+  kind: Work['undoes'],
+): RollbackDocument['items'][number] {
+  const undo = kind === 'usage' || kind === 'files' ? 'restore' : 'delete';
+  return { key, label, action: stays === null ? undo : 'stay', reason: stays, objects, overridden, isScheduled };
+}
