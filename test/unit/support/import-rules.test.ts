@@ -42,11 +42,11 @@ describe('layers', () => {
     const tree = files({
       'src/main.ts': "import { run } from './cli/run.ts';",
       'src/cli/run.ts':
-        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/registry.ts';\nimport '../errors/codes.ts';",
+        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/project/registry.ts';\nimport '../errors/codes.ts';",
       'src/workflows/run.ts':
         "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
       'src/session/project/registry.ts':
-        "import { one } from '../adapters/one/adapter.ts';\nimport { two } from '../adapters/luna-classic/adapter.ts';",
+        "import { one } from '../../adapters/one/adapter.ts';\nimport { two } from '../../adapters/luna-classic/adapter.ts';",
       'src/adapters/one/adapter.ts':
         "import { done } from '../../device/kit/action.ts';\nimport { own } from './own.ts';",
       'src/adapters/one/own.ts': "import { withLock } from '../../storage/lock.ts';",
@@ -95,7 +95,7 @@ describe('layers', () => {
     [
       'the engine into the registry',
       'src/workflows/run.ts',
-      '../session/registry.ts',
+      '../session/project/registry.ts',
       'src/session/project/registry.ts',
       'workflows may not import adapter-registry',
     ],
@@ -144,7 +144,7 @@ describe('layers', () => {
     [
       'the registry into the inside of a simulator',
       'src/session/project/registry.ts',
-      '../simulators/one/faults.ts',
+      '../../simulators/one/faults.ts',
       'src/simulators/one/faults.ts',
       'by its driver.ts',
     ],
@@ -179,7 +179,7 @@ describe('layers', () => {
     [
       'the registry into an inside',
       'src/session/project/registry.ts',
-      '../adapters/one/actions/wrap.ts',
+      '../../adapters/one/actions/wrap.ts',
       'src/adapters/one/actions/wrap.ts',
       'by its adapter.ts',
     ],
