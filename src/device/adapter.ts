@@ -506,9 +506,6 @@ export interface DeviceSettings {
   readonly plugIn?: PlugIn;
 }
 
-/** The adapters that are of the kind `pkcs11`, for records that name only the adapter. `retire` needs such a device. */
-export const PKCS11_ADAPTERS: readonly string[] = ['pkcs11', 'luna-classic', 'cloudhsm', 'parcel'];
-
 /** True if the device can take a role for which a playbook names this adapter or contract. */
 export const isKind = ({ adapter, extends: base, provides = [] }: DeviceSettings, kind: string | undefined): boolean =>
   [adapter, base, ...provides].some((each) => each !== undefined && each === kind);

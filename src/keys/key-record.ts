@@ -355,3 +355,10 @@ export function keyAttributes(values: Readonly<Record<string, boolean | undefine
   }
   return known;
 }
+
+/** Names a key in a message, for example `secret key "payments" (id 01)`. */
+export function inWords(object: Pick<Locator, 'class' | 'id' | 'label'>): string {
+  const text = labelText(object.label);
+  const label = text === undefined ? `label 0x${object.label}` : `"${text}"`;
+  return `${object.class} key ${label}${object.id === '' ? '' : ` (id ${object.id})`}`;
+}

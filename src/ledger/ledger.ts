@@ -5,7 +5,7 @@
  * the ledger, and the gate reads it.
  */
 
-import { PKCS11_ADAPTERS } from '../device/adapter.ts';
+import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
 import { formsOfKey, type Versioned } from '../keys/key-name.ts';
@@ -333,7 +333,7 @@ export class Ledger {
   awaitsCutOver(entry: KeyEntry, versions = entry.versions): boolean {
     const { locator, arrival, uses } = entry;
     const adapter = this.devices.get(locator.serial)?.device.adapter ?? '';
-    if (arrival?.kind !== 'successor' || PKCS11_ADAPTERS.includes(adapter)) return false;
+    if (arrival?.kind !== 'successor' || canSwitchOffKeys({ adapter })) return false;
     if (this.migrationsOf(locator.serial).length === 0) return false;
     if (entry.isRotatedSinceCutOver(versions)) return true;
     if (entry.cutOver === arrival.by.run) return false;

@@ -3,6 +3,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
+import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { keptName } from '../keys/compact-record.ts';
@@ -227,9 +228,9 @@ export async function otherStages(
   work: OpenMigration,
   { isNeeded, listed }: Pick<FoundStages, 'isNeeded' | 'listed'>,
 ): Promise<readonly Stage[]> {
-  const { migration, to } = work;
+  const { migration, from, to } = work;
   const stages: Stage[] = [];
-  if (isBetweenTokens(work) && (listed === null || [...listed.keys()].some((name) => objectIn(name) !== null))) {
+  if (canCopyObjects(from, to) && (listed === null || [...listed.keys()].some((name) => objectIn(name) !== null))) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
       source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
@@ -249,13 +250,6 @@ export async function otherStages(
   return stages;
 }
 
-/**
- * True if both devices are PKCS#11 devices. Only between such devices can keyferry re-encrypt whole files, and rewrap
- * data keys without exposing them.
- */
-export const isBetweenTokens = ({ from, to }: Pick<OpenMigration, 'from' | 'to'>): boolean =>
-  isKind(from, 'pkcs11') && isKind(to, 'pkcs11');
-
 /** The stages that convert the files of each manifest, and after them those that put the results in place. */
 export async function fileStages(
   work: OpenMigration,
@@ -265,7 +259,7 @@ export async function fileStages(
   if (!isKind(from, 'kek-holder') || !isKind(to, 'kek-holder')) return [];
   const [converting, committing]: [Stage[], Stage[]] = [[], []];
   for (const [name, { path, keysWithFiles }] of manifests) {
-    const isRefused = name === 'data' && !isBetweenTokens(work);
+    const isRefused = name === 'data' && !canReencryptFiles(from, to);
     // A copy on a PKCS#11 device reads whole files as they are. Otherwise the plan refuses them, and says what to do.
     if (keysWithFiles?.length === 0 || (isRefused && isKind(to, 'pkcs11'))) continue;
     const fields = { input: { manifest: path }, ...(keysWithFiles && { keyList: chosenKeys(keysWithFiles, listed) }) };

@@ -4,7 +4,7 @@
  */
 
 import { mkdir } from 'node:fs/promises';
-import { isKind } from '../device/adapter.ts';
+import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
@@ -24,7 +24,7 @@ import { fileError } from '../storage/write-file.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
-import { fileStages, findKeyStages, isBetweenTokens, otherStages } from './find-stages.ts';
+import { fileStages, findKeyStages, otherStages } from './find-stages.ts';
 import {
   type MigrationResult,
   type OpenMigration,
@@ -129,8 +129,8 @@ async function migrateInPool(
     const isLater =
       comesLater(stage, plans) &&
       !isConverted(stage, document.summary) &&
-      (stage.name !== 'data' || isBetweenTokens(work));
-    const willExpose = isLater && stage.name === 'deks' && !isBetweenTokens(work);
+      (stage.name !== 'data' || canReencryptFiles(work.from, work.to));
+    const willExpose = isLater && stage.name === 'deks' && !canReencryptFiles(work.from, work.to);
     const plan = {
       ...document,
       ...(isLater && { isLater }),
@@ -187,7 +187,7 @@ async function migrateInPool(
   if (stopped !== null) return stopped;
 
   saved?.release();
-  const isConfirming = options.cutOver && !isKind(work.from, 'pkcs11');
+  const isConfirming = options.cutOver && !canSwitchOffKeys(work.from);
   const cutOverKeys = isConfirming ? await (await import('./cut-over.ts')).recordCutOver(work, listed, versions) : 0;
   let { check, objects } = await checkOpenObjects(work);
   const listedObjects = objects.filter((object) => isListed(object, listed));
@@ -240,7 +240,8 @@ async function areAllReady(work: OpenMigration, plans: Map<Stage, StageDocument>
   for (const stage of stages.length > 1 ? stages : [])
     plans.set(stage, stageDocument(stage, await planStage(work, stage)));
   const isRefused =
-    !isBetweenTokens(work) && [...plans].some(([{ name }, plan]) => name === 'data' && plan.summary.block > 0);
+    !canReencryptFiles(work.from, work.to) &&
+    [...plans].some(([{ name }, plan]) => name === 'data' && plan.summary.block > 0);
   const isBlocked = (stage: Stage): boolean =>
     (plans.get(stage)?.summary.block ?? 0) + (plans.get(stage)?.blocks.length ?? 0) > 0;
   return !isRefused && (stages.length === 1 || !stages.some(isBlocked));

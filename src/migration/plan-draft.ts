@@ -1,6 +1,4 @@
-/** Collects the plans of all stages of a migration, and makes one plan of them that people can sign. */
-
-import { isKind } from '../device/adapter.ts';
+import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { keptName, sharedText } from '../keys/compact-record.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
@@ -27,7 +25,6 @@ import type { MigrationDocument, StageDocument } from '../report/documents.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import { packageVersion } from '../session/package-files.ts';
 import { readDevices } from '../session/project/read-devices.ts';
-import { isBetweenTokens } from './find-stages.ts';
 import { isChosenBy, versionsAlong } from './key-versions.ts';
 import { loneObjects } from './listed-objects.ts';
 import type { OpenMigration } from './progress.ts';
@@ -114,7 +111,7 @@ export class PlanDraft {
       const files = new Set(promisedBy(isConverting).map(({ key }) => key));
       return (item) => isOpen(item) && files.has(item.key);
     }
-    const canConvert = name === 'deks' || (name === 'data' && isBetweenTokens(this.#work));
+    const canConvert = name === 'deks' || (name === 'data' && canReencryptFiles(this.#work.from, this.#work.to));
     const keys = new Set(
       (canConvert ? promisedBy(() => true) : []).flatMap(({ source }) =>
         source.kind === 'key' ? formsOfKey(source.record.locator) : [],
@@ -188,7 +185,7 @@ export class PlanDraft {
       const name = listedName({ class: kind, id, label });
       if (planned.has(name)) return [];
       const [decision, wave] = [this.#leave?.find(object), rowOf?.({ class: kind, id, label })?.wave];
-      const isCopied = isKind(from, 'pkcs11') && isKind(to, 'pkcs11') && kind !== 'other' && kind !== 'hidden';
+      const isCopied = canCopyObjects(from, to) && kind !== 'other' && kind !== 'hidden';
       const [fate, reason] = ((): readonly [OtherObject['fate'], string] => {
         if (decision !== undefined) return ['stays', leftBy(decision)];
         if (this.#listed?.has(name) === false) return ['stays', whyUnlisted(wave)];

@@ -1,9 +1,4 @@
-/**
- * Retires the old keys of a migration, one named step at a time. It takes only keys for which a check has just found a
- * copy or a finished successor, and never what is left behind or what the list does not name.
- */
-
-import { isKind } from '../device/adapter.ts';
+import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
@@ -88,7 +83,7 @@ async function retireInPool(
   const { from } = work;
   const refuse = (message: string, hint: string): KeyferryError =>
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
-  if (!isKind(from, 'pkcs11'))
+  if (!canSwitchOffKeys(from))
     throw refuse(
       `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
       'If keyferry check says that the device can go, delete the keys with the tools of the device.',

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { isKind } from '../device/adapter.ts';
+import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
@@ -245,7 +246,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
           ? which
           : `${counted(group.length, 'moved key')} (${examplesOf(group)}), because ${to.name} cannot decrypt what ${from.name} has encrypted`;
       const manifests = [migration.data ?? [], migration.deks ?? []].flat().map(here);
-      const fields = isKind(from, 'pkcs11') && isKind(to, 'pkcs11') ? 'data' : 'deks';
+      const fields = canReencryptFiles(from, to) ? 'data' : 'deks';
       const list =
         manifests.length === 0
           ? `List ${fields === 'data' ? 'that data' : 'its data keys (DEKs)'} in a manifest, and name it under ${fields} in ${migration.file}. If there is none,`
@@ -261,7 +262,7 @@ export function waitsOf(work: OpenMigration, situation: Situation): readonly Wai
     }
     if (what === 'decision') {
       const left = group.filter(({ result }) => result.finding === 'only-here');
-      const isBetweenTokens = isKind(from, 'pkcs11') && isKind(to, 'pkcs11');
+      const isBetweenTokens = canReencryptFiles(from, to);
       const jobs = [
         ...(left.some((each) => 'key' in each) && !isKind(to, 'key-generator') ? ['replaces keys'] : []),
         ...(left.some((each) => 'other' in each) && !isBetweenTokens ? ['copies other objects'] : []),

@@ -5,7 +5,7 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { PKCS11_ADAPTERS } from '../device/adapter.ts';
+import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { keys as counted, dayOf } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
@@ -128,7 +128,7 @@ function decide(situation: Situation, seen: Sighting, places: Places): Decision 
       : [
           `${from} is still needed for ${counted(unlisted, 'object')} that no list names. Give each a row under keys or leave.`,
         ];
-  const canRetire = PKCS11_ADAPTERS.includes(old?.device.adapter ?? '');
+  const canRetire = old !== undefined && canSwitchOffKeys(old.device);
   if (canRetire && arrived.length > 0) return retirement(situation, arrived, rest);
   const check = old && ledger.checks.get(old.device.serial);
   if (check === undefined || records.some((record) => lastWorkOf(record) > check.at))
@@ -175,7 +175,7 @@ function standingOf({ known: { ledger }, choices, old }: Situation, seen: Sighti
   const check = ledger.checks.get(serial ?? '');
   const adapter = check?.others.find(({ name }) => name === choices.to)?.adapter;
   const exposed = ROUTES.find(({ from, to, exposes }) => exposes && from === old?.device.adapter && to === adapter);
-  const isBetweenTokens = [old?.device.adapter, adapter].every((each) => PKCS11_ADAPTERS.includes(each ?? ''));
+  const isBetweenTokens = old !== undefined && canReencryptFiles(old.device, { adapter: adapter ?? '' });
   for (const key of places.keys) {
     const { entry, place, arrival } = key;
     const { locator } = entry;

@@ -1,6 +1,6 @@
 /** Writes the commands that the overview suggests, with the names of this folder's devices. */
 
-import { PKCS11_ADAPTERS } from '../device/adapter.ts';
+import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import type { NamedDevice, Witness } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -49,13 +49,13 @@ export function groupsOf(placed: readonly PlacedKey[], ledger: Ledger): readonly
 }
 
 export const isBetweenHsms = ({ source, target }: Route): boolean =>
-  source.adapter !== PARCEL &&
-  target !== undefined &&
-  [source, target].every(({ adapter }) => PKCS11_ADAPTERS.includes(adapter));
+  source.adapter !== PARCEL && target !== undefined && canReencryptFiles(source, target);
 
 /** Vault keeps its keys itself, unlike AWS KMS, which may need the old key again. */
-export const endsInRetirement = (route: Route): boolean =>
-  isBetweenHsms(route.target?.adapter === 'vault' ? { ...route, target: route.source } : route);
+export function endsInRetirement({ source, target }: Route): boolean {
+  if (source.adapter === PARCEL || target === undefined || !canSwitchOffKeys(source)) return false;
+  return target.adapter === 'vault' || canSwitchOffKeys(target);
+}
 
 /**
  * The playbooks that come with keyferry call their devices `source` and `target`, and the folder of a handover

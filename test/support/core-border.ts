@@ -13,6 +13,7 @@ const JOBS = [
   'src/device/certificate-files.ts',
   'src/device/kit/file-pieces.ts',
   'src/device/kit/successors/',
+  'src/device/kit/usage-actions.ts',
   'src/formats/cloud-packages/',
   'src/journal/postgres/',
   'src/ledger/gate/certificate-folder.ts',

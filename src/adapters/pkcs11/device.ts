@@ -38,6 +38,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import {
   carriesMark,
+  inWords,
   isKeyRef,
   isObjectClass,
   KEY_CLASSES,
@@ -57,7 +58,7 @@ import { damageInTheWay, forgetDamagedObjects, listDamagedObjects } from './obje
 import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
-import { inWords, locate } from './objects/locate.ts';
+import { locate } from './objects/locate.ts';
 import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
 import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';

@@ -5,8 +5,9 @@
 
 import { randomBytes } from 'node:crypto';
 import { carriesKeys } from '../../device/abilities.ts';
-import { type BoundDevice, isKind, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
+import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
@@ -121,7 +122,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const isComplete = isWholeList(listed);
   const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
   const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor;
-  if (!isKind(old.settings, 'pkcs11') && objects.some(isReplaced))
+  if (!canSwitchOffKeys(old.settings) && objects.some(isReplaced))
     notes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );

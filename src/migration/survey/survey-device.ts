@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { AdapterSpec, OtherObject } from '../../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
+import { canReencryptFiles } from '../../device/migration-abilities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
@@ -91,7 +92,7 @@ export async function surveyDevice(
       destinations.push({
         name: target.settings.name,
         cloning: cloning ?? null,
-        lacksReencryption: !is(source, 'pkcs11') || !is(target, 'pkcs11'),
+        lacksReencryption: !canReencryptFiles(source.settings, target.settings),
         successors: await successorsOn(source, target, { keys, certificates, ledger }),
         ...found,
       });

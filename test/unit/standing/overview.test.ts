@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PKCS11_ADAPTERS } from '../../../src/device/adapter.ts';
+import { canSwitchOffKeys } from '../../../src/device/migration-abilities.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import { loadAdapters } from '../../../src/session/project/registry.ts';
 import { type Overview, overviewOf } from '../../../src/standing/overview.ts';
@@ -102,5 +102,5 @@ test('names of devices and inputs are quoted in the next command', async () => {
 test('the overview knows between which devices keys can be retired', async () => {
   const adapters = Object.entries(await loadAdapters(() => true));
   const names = adapters.flatMap(([name, spec]) => (name === 'pkcs11' || spec.extends === 'pkcs11' ? [name] : []));
-  expect([...PKCS11_ADAPTERS].sort()).toEqual(names.sort());
+  expect(adapters.map(([name]) => name).filter((adapter) => canSwitchOffKeys({ adapter }))).toEqual(names);
 });

@@ -7,9 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../../device/kit/action.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
-import { type KeyRef, labelText } from '../../../keys/key-record.ts';
+import { inWords, type KeyRef, labelText } from '../../../keys/key-record.ts';
 import type { Secret } from '../../../keys/secret.ts';
-import { inWords } from '../../pkcs11/objects/locate.ts';
 import {
   type AdminTool,
   isFields,

@@ -14,6 +14,7 @@ import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef, ObjectClass } from '../../../keys/key-record.ts';
+import { inWords } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import {
   allCertificates,
@@ -27,7 +28,7 @@ import {
   isOnToken,
   issuersOnToken,
 } from '../objects/certificates.ts';
-import { inWords, locate } from '../objects/locate.ts';
+import { locate } from '../objects/locate.ts';
 import { trustFindings } from '../objects/nss-trust.ts';
 import { otherObjects } from '../objects/other-objects.ts';
 import { findSpki } from '../objects/public-half.ts';

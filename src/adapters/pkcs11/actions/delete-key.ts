@@ -5,8 +5,9 @@
 
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
+import { inWords } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
-import { findByName, inWords, isNamesake, locate, lookRepeatedly, withFingerprint } from '../objects/locate.ts';
+import { findByName, isNamesake, locate, lookRepeatedly, withFingerprint } from '../objects/locate.ts';
 import { pkcs11Action } from '../token.ts';
 
 export const deleteKey = pkcs11Action({

@@ -1,7 +1,8 @@
 /** require-attribute for PKCS#11 tokens. It uses attributes that were read a moment ago, if there are any. */
 import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
+import { inWords } from '../../../keys/key-record.ts';
 import { whyNotExportable } from '../objects/key-record.ts';
-import { inWords, locate } from '../objects/locate.ts';
+import { locate } from '../objects/locate.ts';
 import type { Token } from '../token.ts';
 
 export const requireAttribute = requireAttributeBy<Token>({

@@ -3,12 +3,12 @@
 import { blockMechanism, type Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
-import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
+import { inWords, type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
-import { inWords, locate } from '../objects/locate.ts';
+import { locate } from '../objects/locate.ts';
 import { mechanismOn } from '../operations/fallbacks.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import { paddingRefusal } from '../probes/secret-padding.ts';

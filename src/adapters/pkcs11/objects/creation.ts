@@ -8,11 +8,12 @@ import type { Expectation, Forecast, Outputs } from '../../../device/adapter.ts'
 import { ABSENT, ambiguous, markerOf, type Source } from '../../../device/kit/action.ts';
 import { creationsBy, type Identified, type SearchResult } from '../../../device/kit/create-object.ts';
 import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
+import { inWords } from '../../../keys/key-record.ts';
 import { bytesOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
-import { cachedFingerprint, findByName, findInIndex, inWords, lookRepeatedly, withFingerprint } from './locate.ts';
+import { cachedFingerprint, findByName, findInIndex, lookRepeatedly, withFingerprint } from './locate.ts';
 import { nameOf, type ObjectName } from './object-index.ts';
 import { hasUnnamed, isUnfinished } from './unfinished.ts';
 

@@ -9,12 +9,11 @@ import type { Finding } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import { KEY_TYPES, type KeyClass, type Locator } from '../../../keys/key-record.ts';
+import { inWords, KEY_TYPES, type KeyClass, type Locator } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { fingerprintKey } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
-import { inWords } from './locate.ts';
 import { nameOf, type ObjectName, parseName } from './object-index.ts';
 
 interface Copy {

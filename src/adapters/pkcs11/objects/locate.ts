@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Finding } from '../../../device/adapter.ts';
 import type { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import { type KeyClass, type KeyRef, type Locator, labelHex, labelText } from '../../../keys/key-record.ts';
+import { inWords, type KeyClass, type KeyRef, type Locator, labelHex } from '../../../keys/key-record.ts';
 import { bytesOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
@@ -17,13 +17,6 @@ import { fingerprintKey } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 import type { KeyFacts } from './key-facts.ts';
 import { labelUses, nameOf, type ObjectName } from './object-index.ts';
-
-/** Names an object in messages, for example `secret key "payments-1" (id 0a)`. */
-export function inWords(object: ObjectName): string {
-  const text = labelText(object.label);
-  const label = text === undefined ? `label 0x${object.label}` : `"${text}"`;
-  return `${object.class} key ${label}${object.id === '' ? '' : ` (id ${object.id})`}`;
-}
 
 /**
  * Rejects with `key-not-found` or `key-ambiguous`. For `change`, the object is read again and must be the only one that

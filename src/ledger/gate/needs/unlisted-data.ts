@@ -2,8 +2,10 @@
  * Data that no list names can exist anywhere. It needs a copy that can decrypt it. Without one, only a person can say
  * that no such data needs the key, in the statement `elsewhere`.
  */
+
 import { carriesKeys } from '../../../device/abilities.ts';
 import type { BoundDevice } from '../../../device/adapter.ts';
+import { readsOnlyOwnFormat } from '../../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../../keys/key-record.ts';
 import {
   NO_CUT_OVER,
@@ -78,16 +80,18 @@ async function ofMovedKey(key: GoingKey, holder: BoundDevice): Promise<Answer> {
   );
 }
 
-const WITH_OWN_FORMAT: readonly string[] = ['kms', 'vault'];
 const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
 
-/** AWS KMS and Vault decrypt with an AES key only their own format of ciphertext. */
+/** True for a key whose ciphertexts have a format that differs between devices. */
+export const isAesCipher = (type: string, uses: readonly Usage[]): boolean =>
+  type === 'aes' && uses.some((use) => CIPHER_USES.includes(use));
+
 function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundDevice): boolean {
   const { description, device, settings } = old.bound;
-  if (!WITH_OWN_FORMAT.includes(adapter) || adapter === description.adapter) return false;
+  if (!readsOnlyOwnFormat(description, { adapter })) return false;
   // A folder has encrypted nothing, and keyferry does not know the format of an external adapter.
   if (carriesKeys(device) || settings.plugIn !== undefined) return false;
-  return old.record.type === 'aes' && old.uses.some((use) => CIPHER_USES.includes(use));
+  return isAesCipher(old.record.type, old.uses);
 }
 
 /** Looks for a further copy that can read the old data, or can be exported for that. */

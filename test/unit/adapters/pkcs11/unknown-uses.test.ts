@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type UsageSwitch, usageActions } from '../../../../src/adapters/pkcs11/jobs/retirement/usage-actions.ts';
+import { type UsageSwitch, usageActions } from '../../../../src/device/kit/usage-actions.ts';
 
 test.for([
   ['ml-kem', 'block', 'the uses of its type are unknown'],

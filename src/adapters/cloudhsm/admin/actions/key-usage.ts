@@ -3,9 +3,8 @@
  * tool changes one attribute with each command (user guide, `cloudhsm_cli-key-set-attribute`).
  */
 
-import { type KeyAttributes, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
-import { usageActions } from '../../../pkcs11/jobs/retirement/usage-actions.ts';
-import { inWords } from '../../../pkcs11/objects/locate.ts';
+import { usageActions } from '../../../../device/kit/usage-actions.ts';
+import { inWords, type KeyAttributes, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
 import type { ToolKey } from '../admin-tool.ts';
 import { type Administration, afterChange } from '../administration.ts';
 

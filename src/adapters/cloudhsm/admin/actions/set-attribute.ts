@@ -5,14 +5,13 @@
 
 import type { ActionResult, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
-import { type KeyRef, labelHex } from '../../../../keys/key-record.ts';
+import { inWords, type KeyRef, labelHex } from '../../../../keys/key-record.ts';
 import {
   attributeFinding,
   type ChangeArguments,
   isEarlierCopy,
   setAttribute as pkcs11SetAttribute,
 } from '../../../pkcs11/jobs/single-keys/set-attribute.ts';
-import { inWords } from '../../../pkcs11/objects/locate.ts';
 import type { ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction, idOf } from '../administration.ts';
 

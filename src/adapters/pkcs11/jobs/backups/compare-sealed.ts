@@ -9,6 +9,7 @@ import { block, done, note } from '../../../../device/kit/action.ts';
 import { artifact, key, optionalKey } from '../../../../device/kit/arguments.ts';
 import { type Fingerprint, fingerprintOf, PROBE_MESSAGE, sameFingerprint } from '../../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../../keys/key-record.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import {
   answerFor,
   isSealedFingerprint,
@@ -20,7 +21,7 @@ import { wrappingFacts } from '../../actions/wrap-key.ts';
 import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { duplicatesOn } from '../../objects/duplicates.ts';
-import { inWords, locate } from '../../objects/locate.ts';
+import { locate } from '../../objects/locate.ts';
 import { nameOf } from '../../objects/object-index.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
 import { pkcs11Action, type Token } from '../../token.ts';

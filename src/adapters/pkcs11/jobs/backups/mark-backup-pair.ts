@@ -7,13 +7,13 @@
 import { ABSENT, done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
 import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../keys/backup-mark.ts';
-import { type Locator, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
+import { inWords, type Locator, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
 import { object } from '../../../../schema/shape.ts';
 import { bytesOf } from '../../module/attribute-codec.ts';
 import { hadNoEffect, isUnexplained } from '../../module/ckr-errors.ts';
 import { CKA } from '../../module/constants.ts';
 import { CryptokiError, type Handle } from '../../module/cryptoki.ts';
-import { findByName, inWords } from '../../objects/locate.ts';
+import { findByName } from '../../objects/locate.ts';
 import type { ObjectName } from '../../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 

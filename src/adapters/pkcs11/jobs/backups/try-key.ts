@@ -7,6 +7,7 @@
 import { done } from '../../../../device/kit/action.ts';
 import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
 import { sameFingerprint } from '../../../../keys/fingerprint.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import { spkiFromPem } from '../../../../keys/public-key.ts';
 import { isWrappedKey } from '../../../../keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../../schema/shape.ts';
@@ -17,7 +18,6 @@ import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKA } from '../../module/constants.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
-import { inWords } from '../../objects/locate.ts';
 import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
 import { isPair } from '../../operations/pair-proof.ts';

@@ -6,11 +6,11 @@
 import { createCipheriv } from 'node:crypto';
 import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats/encrypted-data/data-key.ts';
 import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
-import { inWords } from '../../objects/locate.ts';
 import { createSessionKey } from '../../operations/session-keys.ts';
 import { attempt, discard, type ResolvedWrap } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';

@@ -13,11 +13,11 @@ import {
   fingerprintClearKey,
   isClearMethod,
 } from '../../../../keys/clear-key.ts';
-import { type KeyRef, usageOf } from '../../../../keys/key-record.ts';
+import { inWords, type KeyRef, usageOf } from '../../../../keys/key-record.ts';
 import { object } from '../../../../schema/shape.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { whyNotExportable } from '../../objects/key-record.ts';
-import { inWords, locate } from '../../objects/locate.ts';
+import { locate } from '../../objects/locate.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 import { exportClearKey, transportOut } from './clear-transport.ts';

@@ -19,7 +19,7 @@ import {
   fingerprintClearKey,
   isClearKey,
 } from '../../../../keys/clear-key.ts';
-import { type KeyAttributes, keyAttributes, labelHex } from '../../../../keys/key-record.ts';
+import { inWords, type KeyAttributes, keyAttributes, labelHex } from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
 import { type LastingArgsOf, object, optional, path } from '../../../../schema/shape.ts';
 import {
@@ -34,7 +34,6 @@ import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import { nameFor, pkcs11Creation, type Target } from '../../objects/creation.ts';
 import { duplicatesOn } from '../../objects/duplicates.ts';
-import { inWords } from '../../objects/locate.ts';
 import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';

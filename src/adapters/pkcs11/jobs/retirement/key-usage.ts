@@ -1,10 +1,11 @@
 /** Switches the uses of a key off and on through PKCS#11, all of them in one call. */
 
+import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
 import type { KeyAttributes } from '../../../../keys/key-record.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
-import { factsToChange, findByName, findInIndex, inWords, lookRepeatedly } from '../../objects/locate.ts';
+import { factsToChange, findByName, findInIndex, lookRepeatedly } from '../../objects/locate.ts';
 import type { Token } from '../../token.ts';
-import { inList, usageActions } from './usage-actions.ts';
 
 export const USAGE_ACTIONS = usageActions<Token>({
   isOneByOne: false,

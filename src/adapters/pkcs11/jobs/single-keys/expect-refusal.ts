@@ -7,11 +7,12 @@
 
 import { block, done } from '../../../../device/kit/action.ts';
 import { key, mechanism } from '../../../../device/kit/arguments.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import { object, required } from '../../../../schema/shape.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKR, ckrName } from '../../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
-import { inWords, locate } from '../../objects/locate.ts';
+import { locate } from '../../objects/locate.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */

@@ -8,9 +8,8 @@ import { FIND_KEY } from '../../../../device/kit/kek-contract.ts';
 import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import { opensBackup, withoutBackupMark } from '../../../../keys/backup-mark.ts';
 import { formsOfKey, formsOfName } from '../../../../keys/key-name.ts';
-import { labelHex } from '../../../../keys/key-record.ts';
+import { inWords, labelHex } from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
-import { inWords } from '../../objects/locate.ts';
 import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 

@@ -6,12 +6,19 @@
 import type { ActionResult, Finding, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { key, permanent } from '../../../../device/kit/arguments.ts';
-import { attributeFromKebab, type KeyRef, kebabName, labelHex, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
+import {
+  attributeFromKebab,
+  inWords,
+  type KeyRef,
+  kebabName,
+  labelHex,
+  USAGE_ATTRIBUTES,
+} from '../../../../keys/key-record.ts';
 import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
 import { boolAttribute, boolOf, bytesOf, CKA_OF } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import type { Attribute, Handle } from '../../module/cryptoki.ts';
-import { findByName, inWords, locate, lookRepeatedly } from '../../objects/locate.ts';
+import { findByName, locate, lookRepeatedly } from '../../objects/locate.ts';
 import type { ObjectName } from '../../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 

@@ -16,7 +16,7 @@ import {
   RENAME,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
-import { CURVES, keyAttributes, usageOf } from '../../../../keys/key-record.ts';
+import { CURVES, inWords, keyAttributes, usageOf } from '../../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../../keys/public-key.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
@@ -40,7 +40,6 @@ import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import { certificatesWithId } from '../../objects/certificates.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
-import { inWords } from '../../objects/locate.ts';
 import { spkiAt } from '../../objects/public-half.ts';
 import { differences } from '../../objects/template.ts';
 import { canSign } from '../../operations/signature.ts';

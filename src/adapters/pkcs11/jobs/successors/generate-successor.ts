@@ -17,6 +17,7 @@ import {
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
 import type { KeyRef } from '../../../../keys/key-record.ts';
+import { inWords } from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
@@ -36,7 +37,6 @@ import { KEY_GENERATION } from '../../module/attribute-codec.ts';
 import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
-import { inWords } from '../../objects/locate.ts';
 import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
 import { differences } from '../../objects/template.ts';
 import { successorFindings } from '../../probes/key-limits.ts';

@@ -1,7 +1,7 @@
 /** request-certificate for PKCS#11 devices. The private key signs the CSR inside the device. */
 import { requestCertificateBy } from '../../../../device/kit/successors/request-certificate.ts';
-import { labelText } from '../../../../keys/key-record.ts';
-import { inWords, locate } from '../../objects/locate.ts';
+import { inWords, labelText } from '../../../../keys/key-record.ts';
+import { locate } from '../../objects/locate.ts';
 import { isCertified, spkiOf } from '../../objects/public-half.ts';
 import { sign } from '../../operations/signature.ts';
 import type { Token } from '../../token.ts';

@@ -16,11 +16,10 @@ import {
 } from '../../../../device/kit/successors/certificate-file.ts';
 import { contentOf, elementsOf } from '../../../../encoding/der.ts';
 import { certificateFields } from '../../../../formats/certificates/certificate-fields.ts';
-import { labelHex } from '../../../../keys/key-record.ts';
+import { inWords, labelHex } from '../../../../keys/key-record.ts';
 import { imported } from '../../actions/certificates.ts';
 import { allCertificates, certificateName, createCertificate, digestOf, inTurn } from '../../objects/certificates.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
-import { inWords } from '../../objects/locate.ts';
 import { privateKeyOf } from '../../objects/public-half.ts';
 import { certificateRefusal } from '../../probes/certificate-probe.ts';
 import { pkcs11Action, type Token } from '../../token.ts';

@@ -5,22 +5,22 @@
  * loses nothing.
  */
 
-import type { ActionResult, Finding } from '../../../../device/adapter.ts';
-import type { ActingConnection } from '../../../../device/kit/acting-device.ts';
-import { ABSENT, actionsOver, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
-import { key, permanent } from '../../../../device/kit/arguments.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
+  inWords,
   type KeyAttributes,
   type KeyRef,
   USAGE_ATTRIBUTES,
   type Usage,
   usesIn,
-} from '../../../../keys/key-record.ts';
-import { hasUnknownUses } from '../../../../keys/unknown-uses.ts';
-import { object, required } from '../../../../schema/shape.ts';
-import { inWords } from '../../objects/locate.ts';
+} from '../../keys/key-record.ts';
+import { hasUnknownUses } from '../../keys/unknown-uses.ts';
+import { object, required } from '../../schema/shape.ts';
+import type { ActionResult, Finding } from '../adapter.ts';
+import type { ActingConnection } from './acting-device.ts';
+import { ABSENT, actionsOver, ambiguous, applied, block, done, note } from './action.ts';
+import { key, permanent } from './arguments.ts';
 
 /** How the uses of a key are read and changed: through PKCS#11, or with the tool of a vendor. */
 export interface UsageSwitch<Connection> {
