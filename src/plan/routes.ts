@@ -28,7 +28,7 @@ type Devices = ReadonlyMap<string, BoundDevice>;
 /** All wrap and unwrap actions use this name for the argument with the mechanism. */
 const MECHANISM = 'mechanism';
 
-export interface Route {
+export interface WrappingSteps {
   readonly wrap: Step | null;
   readonly unwrap: Step | null;
   readonly mechanism: Template | null;
@@ -39,9 +39,9 @@ export interface Route {
   readonly lacksMechanism?: boolean;
 }
 
-export function routesOf(playbook: Playbook): readonly Route[] {
+export function routesOf(playbook: Playbook): readonly WrappingSteps[] {
   const steps = [...playbook.prepare, ...playbook.each];
-  const routes: Route[] = [];
+  const routes: WrappingSteps[] = [];
   const unwrappedSteps = new Set<Step>();
   for (const unwrap of steps) {
     const role = unwrap.spec.role;
@@ -70,7 +70,7 @@ export function routesOf(playbook: Playbook): readonly Route[] {
 }
 
 /** True if the route wraps the keys of the plan, and not a key that the playbook creates for itself. */
-export function wrapsItem({ wrap }: Route): boolean {
+export function wrapsItem({ wrap }: WrappingSteps): boolean {
   const payload = wrap?.spec.role?.kind === 'wrap' ? wrap.with[wrap.spec.role.payload] : undefined;
   return payload !== undefined && templateReferences(payload).some(({ kind }) => kind === 'key');
 }
@@ -99,7 +99,7 @@ export function usableMechanisms(playbook: Playbook, inputs: Scope['inputs']): r
 }
 
 /** True if every item takes this route with the same mechanism. A problem with the route then blocks the whole plan. */
-export const isRouteFixed = ({ wrap, unwrap, mechanism }: Route, scope: Scope): boolean =>
+export const isRouteFixed = ({ wrap, unwrap, mechanism }: WrappingSteps, scope: Scope): boolean =>
   mechanism !== null &&
   isTemplateKnown(mechanism, scope) &&
   [wrap, unwrap].every((step) => step === null || step.when === null || isExpressionKnown(step.when, scope));
@@ -107,7 +107,7 @@ export const isRouteFixed = ({ wrap, unwrap, mechanism }: Route, scope: Scope): 
 /**
  * Returns the reasons why the devices cannot use this route. Empty if they can, or if the mechanism is not known yet.
  */
-export function routeProblems(route: Route, scope: Scope, devices: Devices): Finding[] {
+export function routeProblems(route: WrappingSteps, scope: Scope, devices: Devices): Finding[] {
   if (route.lacksMechanism === true && route.unwrap !== null && mayRun(route.unwrap, scope))
     return [
       {

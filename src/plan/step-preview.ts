@@ -14,7 +14,7 @@ import { needsChallenge } from '../proof/material.ts';
 import { prove } from '../proof/prove.ts';
 import { ChallengedCopies } from './challenged-copies.ts';
 import type { Draft } from './decide-items.ts';
-import { arrivalDevices, commonFingerprints, type Route, writesReceipt } from './routes.ts';
+import { arrivalDevices, commonFingerprints, type WrappingSteps, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
 import type { Trials } from './trials.ts';
 
@@ -27,7 +27,7 @@ export interface PreviewContext {
   readonly targets: ReadonlyMap<string, BoundDevice<Device>>;
   /** Salt of the fingerprints, or null if the plan has no fingerprints. */
   readonly salt: Uint8Array | null;
-  readonly routes: readonly Route[];
+  readonly routes: readonly WrappingSteps[];
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;
   readonly challengedCopies?: ChallengedCopies;

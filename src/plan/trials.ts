@@ -11,7 +11,7 @@ import { mechanismNamed } from '../keys/wrap-mechanism.ts';
 import type { Playbook, Scope } from '../playbook/model.ts';
 import { prove } from '../proof/prove.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
-import { commonFingerprints, type Route, wrapsItem } from './routes.ts';
+import { commonFingerprints, type WrappingSteps, wrapsItem } from './routes.ts';
 import { wrappingPair } from './wrapping-length.ts';
 
 /** The results of one command, so that all its plans try each route once. */
@@ -22,19 +22,22 @@ type Outcome = Obstacle | Omit<Extract<Trial, { result: 'works' }>, 'kind' | 'me
 
 export interface Trying {
   readonly playbook: Playbook;
-  readonly routes: readonly Route[];
+  readonly routes: readonly WrappingSteps[];
   readonly devices: ReadonlyMap<string, BoundDevice>;
   readonly planScope: Scope;
 }
 
 /** Returns the devices of a route that carries the keys of the plan from one device straight to another. */
-function endsOf(route: Route, { devices }: Pick<Trying, 'devices'>): readonly [BoundDevice, BoundDevice] | null {
+function endsOf(
+  route: WrappingSteps,
+  { devices }: Pick<Trying, 'devices'>,
+): readonly [BoundDevice, BoundDevice] | null {
   const [source, target] = [route.wrap, route.unwrap].map((step) => step && devices.get(step.target));
   return source && target && wrapsItem(route) && route.unwrap?.block === 'each' ? [source, target] : null;
 }
 
 /** True if a trial of the route shows what the previews of the two devices would otherwise guess. */
-export const hasTrials = (route: Route, context: Trying): boolean =>
+export const hasTrials = (route: WrappingSteps, context: Trying): boolean =>
   endsOf(route, context)?.every(({ device }) => triesRoutes(device)) === true &&
   context.routes.some((each) => wrappingPair(each, context.playbook, context.planScope) !== null);
 

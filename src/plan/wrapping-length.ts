@@ -9,11 +9,11 @@ import { payloadSize, sizeInWords } from '../keys/payload-size.ts';
 import { mechanismNamed, oaepCapacity } from '../keys/wrap-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { isTemplateKnown, mayRun, stepsIn, templateReferences, templateValue } from './preview-arguments.ts';
-import { type Route, wrapsItem } from './routes.ts';
+import { type WrappingSteps, wrapsItem } from './routes.ts';
 
 /** Returns null if the key of the item fits, or if this is not known before the run. */
 export function lengthProblem(
-  route: Route,
+  route: WrappingSteps,
   { record, scope }: { readonly record: KeyRecord | null; readonly scope: Scope },
   playbook: Playbook,
 ): Finding | null {
@@ -40,7 +40,7 @@ interface WrappingPair {
 }
 
 /** Returns null if the route does not wrap under an RSA pair that the run generates. */
-export function wrappingPair({ wrap }: Route, { prepare, each }: Playbook, scope: Scope): WrappingPair | null {
+export function wrappingPair({ wrap }: WrappingSteps, { prepare, each }: Playbook, scope: Scope): WrappingPair | null {
   const key = wrap?.spec.role?.kind === 'wrap' ? wrap.with[wrap.spec.role.wrappingKey] : undefined;
   return key === undefined ? null : pairBehind(key, [...prepare, ...each], scope);
 }

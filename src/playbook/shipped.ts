@@ -3,7 +3,7 @@
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
 
 /** A survey tries the playbook between devices of these kinds. */
-interface Route {
+interface ShippedRoute {
   readonly from: string;
   readonly to: string;
   /** True if `migrate` also gives the playbook those keys for which the survey has found none. */
@@ -68,7 +68,7 @@ export const SHIPPED = {
   'quorum-delete-user': { job: 'administer' },
   'share-keys': { job: 'administer' },
   'split-wrap-roles': { job: 'administer' },
-} as const satisfies Record<string, { job: Job; route?: Route }>;
+} as const satisfies Record<string, { job: Job; route?: ShippedRoute }>;
 
 export type ShippedName = keyof typeof SHIPPED;
 
@@ -93,8 +93,8 @@ export const SERIES: Readonly<Record<string, { readonly name: string; readonly t
   'handover-1-open': { name: 'handover-…', title: 'Hand keys over to an air-gapped HSM, step by step' },
 } satisfies Partial<Record<ShippedName, unknown>>;
 
-export const ROUTES: readonly (Route & { readonly name: string })[] = Object.entries(SHIPPED).flatMap(([name, row]) =>
-  'route' in row ? [{ name, ...row.route }] : [],
+export const ROUTES: readonly (ShippedRoute & { readonly name: string })[] = Object.entries(SHIPPED).flatMap(
+  ([name, row]) => ('route' in row ? [{ name, ...row.route }] : []),
 );
 
 /** Returns the routes between two devices, in the order in which a survey tries them. */

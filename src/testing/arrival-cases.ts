@@ -6,10 +6,10 @@ import { type KeyRef, usesIn } from '../keys/key-record.ts';
 import { pemFromSpki } from '../keys/public-key.ts';
 import { type Case, type Fixture, keyIn, namesOf } from './fixture.ts';
 import {
+  type ArrivalRoute,
   acceptedTransfer,
   complete,
   newSample,
-  type Route,
   receive,
   type Sample,
   type SampleOptions,
@@ -38,7 +38,7 @@ function claimsFingerprint({ description: { capabilities } }: Fixture, { facts: 
  * Returns a key that the device can recognise by itself. That needs a fingerprint, except in a key service, which knows
  * the sources of its copies.
  */
-export function knownSample(fixture: Fixture, route: Route, options?: SampleOptions): Sample {
+export function knownSample(fixture: Fixture, route: ArrivalRoute, options?: SampleOptions): Sample {
   const kind = route.isService ? AES : [AES, HMAC].find((each) => claimsFingerprint(fixture, each));
   return newSample(fixture, kind ?? skip('The device has no fingerprint of secret keys.'), options);
 }
@@ -110,12 +110,12 @@ function skipIfUnsupported(error: unknown, kind: Kind): never {
 }
 
 /** Key services list RSA-AES key wrap for the sake of private keys, and take secret keys with RSA-OAEP. */
-const secretMechanisms = ({ description }: Fixture, route: Route): ReturnType<typeof rsaMechanisms> =>
+const secretMechanisms = ({ description }: Fixture, route: ArrivalRoute): ReturnType<typeof rsaMechanisms> =>
   rsaMechanisms(route.isWrapped ? description.capabilities.unwrap : [], 'secret').filter(
     ({ kind }) => route.isService !== true || kind === 'rsa-oaep',
   );
 
-const kindCase = (route: Route, kind: Kind): Case => ({
+const kindCase = (route: ArrivalRoute, kind: Kind): Case => ({
   name: `${kind.name} keys arrive with their name and the fingerprints of their material`,
   async check(fixture) {
     const listed = secretMechanisms(fixture, route);
@@ -136,7 +136,7 @@ const kindCase = (route: Route, kind: Kind): Case => ({
   },
 });
 
-const onceCases = (route: Route): readonly Case[] => [
+const onceCases = (route: ArrivalRoute): readonly Case[] => [
   {
     name: 'reconcile finds the key of a lost reply, and finds none before the call',
     async check(fixture) {
@@ -206,7 +206,7 @@ const onceCases = (route: Route): readonly Case[] => [
   },
 ];
 
-const alteredCase = (route: Route): Case => ({
+const alteredCase = (route: ArrivalRoute): Case => ({
   name: 'an altered wrapped key is refused with a KeyferryError, and no key arrives',
   async check(fixture) {
     // The two parts of RSA-AES key wrap have a check each.
@@ -225,7 +225,7 @@ const alteredCase = (route: Route): Case => ({
   },
 });
 
-export const arrivalCases = (route: Route): readonly Case[] =>
+export const arrivalCases = (route: ArrivalRoute): readonly Case[] =>
   [
     ...KINDS.filter(({ method }) => route.isWrapped || method === 'encrypt-ecb').map((kind) => kindCase(route, kind)),
     ...onceCases(route),

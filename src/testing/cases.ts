@@ -5,7 +5,7 @@ import { DATA_CIPHERS, type DataCipherName } from '../formats/encrypted-data/dat
 import type { KeyRef } from '../keys/key-record.ts';
 import { arrivalCases, knownSample } from './arrival-cases.ts';
 import { type Case, type Fixture, namesOf, newMark } from './fixture.ts';
-import { newSample, type Route, receive, routesOf } from './routes.ts';
+import { type ArrivalRoute, newSample, receive, routesOf } from './routes.ts';
 import { AES, DES3 } from './samples.ts';
 import { generateKey, SOURCE_CASES } from './source-cases.ts';
 import { holds, refusal, same, skip } from './verdicts.ts';
@@ -31,10 +31,10 @@ const GENERAL_CASES: readonly Case[] = [
 ];
 
 /** Returns a new AES key, from whichever action the adapter has for that. */
-const anyKey = (fixture: Fixture, route: Route): Promise<KeyRef> =>
+const anyKey = (fixture: Fixture, route: ArrivalRoute): Promise<KeyRef> =>
   'generate-key' in fixture.adapter.actions ? generateKey(fixture) : receive(fixture, route);
 
-const keyCases = (route: Route): readonly Case[] => [
+const keyCases = (route: ArrivalRoute): readonly Case[] => [
   {
     name: 'lists a new key, and finds it again by its locator',
     async check(fixture) {
@@ -142,7 +142,7 @@ const keyCases = (route: Route): readonly Case[] => [
 
 async function checkCipher(
   fixture: Fixture,
-  route: Route,
+  route: ArrivalRoute,
   algorithm: DataCipherName,
   limit: number | null,
 ): Promise<void> {
@@ -171,7 +171,7 @@ async function checkCipher(
   holds(Buffer.concat([first.data, second.data]).equals(encrypted.data), `${algorithm} must chain its pieces.`);
 }
 
-const lastCase = (route: Route): Case => ({
+const lastCase = (route: ArrivalRoute): Case => ({
   name: 'leaves nothing behind',
   async check(fixture) {
     await receive(fixture, route);

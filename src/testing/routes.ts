@@ -63,7 +63,7 @@ export interface TransferOptions {
   readonly damage?: number;
 }
 
-export interface Route {
+export interface ArrivalRoute {
   /** The name of the action that takes the material. */
   readonly name: string;
   readonly isWrapped: boolean;
@@ -95,7 +95,7 @@ function wrapped({ kind, material }: Sample, pem: string, mechanism: WrapMechani
 
 type Role<Name> = Extract<ActionSpec['role'], { kind: Name }>;
 
-const unwrapRoute = (spec: ActionSpec, role: Role<'unwrap'>): Route => ({
+const unwrapRoute = (spec: ActionSpec, role: Role<'unwrap'>): ArrivalRoute => ({
   name: spec.name,
   isWrapped: true,
   async prepare(fixture, sample, { mechanism = firstMechanism(fixture, sample.kind), damage } = {}) {
@@ -113,7 +113,7 @@ const unwrapRoute = (spec: ActionSpec, role: Role<'unwrap'>): Route => ({
 });
 
 /** A key service creates an empty key, issues a public key for it, and then takes the material. */
-const serviceRoute = (spec: ActionSpec, role: Role<'unwrap'>, actions: readonly ActionSpec[]): Route => ({
+const serviceRoute = (spec: ActionSpec, role: Role<'unwrap'>, actions: readonly ActionSpec[]): ArrivalRoute => ({
   name: spec.name,
   isWrapped: true,
   isService: true,
@@ -136,7 +136,7 @@ const serviceRoute = (spec: ActionSpec, role: Role<'unwrap'>, actions: readonly 
   },
 });
 
-const importRoute = (spec: ActionSpec, role: Role<'import'>): Route => ({
+const importRoute = (spec: ActionSpec, role: Role<'import'>): ArrivalRoute => ({
   name: spec.name,
   isWrapped: false,
   async prepare(fixture, { kind, material, like }) {
@@ -152,7 +152,7 @@ const importRoute = (spec: ActionSpec, role: Role<'import'>): Route => ({
   },
 });
 
-const NO_ROUTE: Route = {
+const NO_ROUTE: ArrivalRoute = {
   name: 'arrival',
   isWrapped: true,
   prepare: () => skip('The adapter has no action with the role unwrap or import.'),
@@ -162,9 +162,9 @@ const NO_ROUTE: Route = {
  * Returns the routes of the first action with the role `unwrap` and the first with the role `import`. Further actions
  * with these roles are the vendor's names for them, or take formats that only the vendor's devices can write.
  */
-export function routesOf(adapter: AdapterSpec): readonly [Route, ...Route[]] {
+export function routesOf(adapter: AdapterSpec): readonly [ArrivalRoute, ...ArrivalRoute[]] {
   const actions = Object.values(adapter.actions);
-  const routes = actions.flatMap((spec): Route[] => {
+  const routes = actions.flatMap((spec): ArrivalRoute[] => {
     const { role } = spec;
     if (role?.kind === 'import' && spec.takesObjects !== true) return [importRoute(spec, role)];
     if (role?.kind !== 'unwrap' || spec.exposes === 'plaintext') return [];
@@ -179,7 +179,7 @@ export function routesOf(adapter: AdapterSpec): readonly [Route, ...Route[]] {
 /** Prepares a transfer, and ends the case if the device says that it cannot take the key. */
 export async function acceptedTransfer(
   fixture: Fixture,
-  route: Route,
+  route: ArrivalRoute,
   sample: Sample,
   options?: TransferOptions,
 ): Promise<Transfer> {
@@ -194,5 +194,5 @@ export async function complete(fixture: Fixture, { creation, output, source, fil
   return key;
 }
 
-export const receive = async (fixture: Fixture, route: Route, sample = newSample(fixture)): Promise<KeyRef> =>
+export const receive = async (fixture: Fixture, route: ArrivalRoute, sample = newSample(fixture)): Promise<KeyRef> =>
   await complete(fixture, await acceptedTransfer(fixture, route, sample));

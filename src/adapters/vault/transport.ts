@@ -15,7 +15,7 @@ const CONNECT_TIMEOUT_MS = 30_000;
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 const MAX_REDIRECTS = 3;
 
-interface Route {
+interface VaultEndpoint {
   readonly device: string;
   readonly url: URL;
   /** The other addresses of this device. A redirect to any further address would give the token away. */
@@ -24,7 +24,7 @@ interface Route {
   readonly proxy: HttpProxy | null;
 }
 
-export function transportTo({ device, url: address, nodes, tls, proxy }: Route): Transport {
+export function transportTo({ device, url: address, nodes, tls, proxy }: VaultEndpoint): Transport {
   const limits = { keepAlive: true, maxSockets: MAX_CALLS };
   const plainAgent = new http.Agent(limits);
   const tlsAgent = proxy?.agent({ maxSockets: MAX_CALLS, timeout: CONNECT_TIMEOUT_MS }) ?? new https.Agent(limits);

@@ -11,7 +11,7 @@ import { hideFromPrograms } from '../../storage/program-environment.ts';
 import { readNamedFile, textFrom } from '../../storage/read-file.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 
-export interface Place {
+export interface DatabaseAccount {
   readonly host: string;
   readonly port: number;
   readonly database: string;
@@ -27,7 +27,7 @@ export function takePassword(): void {
 }
 
 /** Throws `journal-unreachable` if nobody has stored a password, and `file-unsafe` if others can read the file. */
-export function passwordFor(place: Place): string {
+export function passwordFor(place: DatabaseAccount): string {
   if (fromEnvironment !== undefined && fromEnvironment !== '') return fromEnvironment;
   const path = process.env.PGPASSFILE ?? join(homedir(), '.pgpass');
   const password = existsSync(path) ? storedPassword(path, place) : undefined;
@@ -45,7 +45,7 @@ export function passwordFor(place: Place): string {
  */
 const DEFAULT_SOCKET_FOLDERS: readonly string[] = ['/tmp', '/var/run/postgresql', '/run/postgresql'];
 
-function storedPassword(path: string, { host, port, database, user }: Place): string | undefined {
+function storedPassword(path: string, { host, port, database, user }: DatabaseAccount): string | undefined {
   requireTrustworthy(path, { isSecret: true });
   const wanted = [
     DEFAULT_SOCKET_FOLDERS.includes(host) ? [host, 'localhost'] : [host],

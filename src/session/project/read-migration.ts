@@ -40,7 +40,7 @@ interface MigrationRecord {
 }
 
 /** A place where the file of a migration may be. */
-interface Place {
+interface MigrationLocation {
   readonly path: string;
   /** The path of the record that names this place. */
   readonly recordPath?: string;
@@ -70,14 +70,14 @@ export async function recordMigration(home: string, { file, migration, from }: M
 }
 
 /** Newest first. */
-async function recordedPlaces(home: string): Promise<readonly Place[]> {
+async function recordedPlaces(home: string): Promise<readonly MigrationLocation[]> {
   const folder = join(realPath(home), FOLDER);
   const names = await (existsSync(folder) ? readdir(folder) : Promise.resolve([])).catch((error: unknown) => {
     throw fileError(error, `${folder} cannot be read`);
   });
   const places = names
     .filter((name) => /^[0-9a-f]{16}\.json$/.test(name))
-    .map((name): Place => {
+    .map((name): MigrationLocation => {
       const recordPath = join(folder, name);
       const record = readRecord(recordPath);
       return { path: record ? resolve(realPath(home), record.file) : recordPath, recordPath, record };
@@ -125,7 +125,7 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
   };
   watch(join(home, FOLDER));
   const nearby = [resolve(USUAL_MIGRATION), join(dirname(resolve(home)), USUAL_MIGRATION)].map(watch);
-  const places: readonly Place[] = [
+  const places: readonly MigrationLocation[] = [
     ...(given.migrationFile === undefined ? [] : [{ path: resolve(given.migrationFile) }]),
     ...(await recordedPlaces(home)),
     ...nearby.filter(isMigrationFile).map((path) => ({ path })),
@@ -174,7 +174,10 @@ function versionOf(path: string): string {
 }
 
 /** `error` is null if the record itself cannot be read. */
-function unreadable({ path, record, recordPath = '' }: Place, error: KeyferryError | null): CurrentMigration {
+function unreadable(
+  { path, record, recordPath = '' }: MigrationLocation,
+  error: KeyferryError | null,
+): CurrentMigration {
   const file = shown(path);
   const naming = 'keyferry check --migration FILE';
   const problem =

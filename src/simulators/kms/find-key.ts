@@ -1,6 +1,6 @@
 /** Finds the KMS key that a request names by id, ARN or alias. */
 import { partitionOf } from '../../adapters/kms/identity.ts';
-import { aliasArn, keyArn, type Place } from './arn.ts';
+import { type AccountRegion, aliasArn, keyArn } from './arn.ts';
 import type { KeyRecord } from './key-record.ts';
 import type { StateView } from './key-store.ts';
 import { refuse } from './service-error.ts';
@@ -16,12 +16,17 @@ export type References = 'keys' | 'keys-and-aliases';
  * service, the error is `InvalidArnException`. Operations that accept aliases answer `NotFoundException` instead,
  * because most of them do not have `InvalidArnException`.
  */
-export function findKey(state: StateView, place: Place, reference: string, accepted: References = 'keys'): KeyRecord {
+export function findKey(
+  state: StateView,
+  place: AccountRegion,
+  reference: string,
+  accepted: References = 'keys',
+): KeyRecord {
   const id = keyIdOf(state, place, reference, accepted);
   return state.key(id) ?? refuse('NotFoundException', `Key '${keyArn(place, id)}' does not exist`);
 }
 
-function keyIdOf(state: StateView, place: Place, reference: string, accepted: References): string {
+function keyIdOf(state: StateView, place: AccountRegion, reference: string, accepted: References): string {
   const name = reference.startsWith('arn:') ? resourceOf(place, reference, accepted) : reference;
   if (name.startsWith('alias/')) {
     if (accepted === 'keys') return refuse('NotFoundException', `Invalid keyId '${reference}'`);
@@ -33,7 +38,7 @@ function keyIdOf(state: StateView, place: Place, reference: string, accepted: Re
 }
 
 /** Returns a key id or an alias name with the prefix `alias/`. */
-function resourceOf(place: Place, arn: string, accepted: References): string {
+function resourceOf(place: AccountRegion, arn: string, accepted: References): string {
   const [, partition, region, account, resource = ''] = ARN.exec(arn) ?? [];
   if (partition !== partitionOf(place.region).id)
     return refuse(accepted === 'keys' ? 'InvalidArnException' : 'NotFoundException', `Invalid arn ${arn}`);

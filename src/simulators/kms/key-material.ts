@@ -14,7 +14,7 @@ import {
   verify,
 } from 'node:crypto';
 import { promisify } from 'node:util';
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 import { bytesOf, type KeyRecord, type Material } from './key-record.ts';
 import { type KeySpec, type KeySpecRules, materialBytesOf, rulesOf } from './key-specs.ts';
 import { refuse } from './service-error.ts';
@@ -38,7 +38,7 @@ export const newMaterial = (id: string, bytes: Buffer): Material => ({
   rotatedMs: null,
 });
 
-export async function generateMaterial(spec: KeySpec, place: Place): Promise<Buffer> {
+export async function generateMaterial(spec: KeySpec, place: AccountRegion): Promise<Buffer> {
   const rules = rulesOf(spec) ?? refuse('UnsupportedOperationException');
   const [least] = materialBytesOf(spec, place) ?? [];
   if (least !== undefined) return randomBytes(least);
@@ -57,7 +57,7 @@ const incorrect = (message: string): never => refuse('IncorrectKeyMaterialExcept
  * Throws ServiceError `IncorrectKeyMaterialException` if the material has the wrong length or is not a private key of
  * this key spec.
  */
-export function requireFitting(spec: KeySpec, material: Buffer, place: Place): void {
+export function requireFitting(spec: KeySpec, material: Buffer, place: AccountRegion): void {
   const rules = rulesOf(spec) ?? refuse('UnsupportedOperationException');
   const lengths = materialBytesOf(spec, place);
   if (lengths === undefined) {

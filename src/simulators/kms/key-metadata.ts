@@ -1,6 +1,6 @@
 /** Describes a key as DescribeKey and the operations that create keys do. */
 
-import { keyArn, type Place } from './arn.ts';
+import { type AccountRegion, keyArn } from './arn.ts';
 import { currentMaterial, isSymmetric, type KeyRecord, seconds, stateOf } from './key-record.ts';
 import { algorithmsOf, specMembers } from './key-specs.ts';
 
@@ -18,7 +18,7 @@ function expiryOf({ materials }: KeyRecord): Readonly<Record<string, unknown>> {
 /** `regions`: the other Regions that have a multi-Region key with this id. */
 export function metadataOf(
   key: KeyRecord,
-  place: Place,
+  place: AccountRegion,
   regions: readonly string[] = [],
 ): Readonly<Record<string, unknown>> {
   const state = stateOf(key);
@@ -52,7 +52,7 @@ function deletionOf({ deletion }: KeyRecord): Readonly<Record<string, unknown>> 
     : { DeletionDate: seconds(deletion.atMs) };
 }
 
-function relationsOf({ id, replication }: KeyRecord, place: Place, regions: readonly string[]): object {
+function relationsOf({ id, replication }: KeyRecord, place: AccountRegion, regions: readonly string[]): object {
   const keyIn = (region: string) => ({ Arn: keyArn({ ...place, region }, id), Region: region });
   const primaryRegion = replication?.primaryRegion ?? place.region;
   return {

@@ -2,13 +2,13 @@
  * Key policies. They are stored and returned unchanged, and calls are not checked against them. A policy is refused if
  * it is malformed, if a principal has an unknown form, or if it would lock out its author.
  */
-import { accountArn, type Place } from './arn.ts';
+import { type AccountRegion, accountArn } from './arn.ts';
 import { refuse } from './service-error.ts';
 
 export const POLICY_NAME = 'default';
 const MAX_BYTES = 32 * 1024;
 
-export const defaultPolicy = (place: Place): string =>
+export const defaultPolicy = (place: AccountRegion): string =>
   JSON.stringify(
     {
       Version: '2012-10-17',
@@ -40,7 +40,7 @@ interface Statement {
 }
 
 export interface PolicyCheck {
-  readonly place: Place;
+  readonly place: AccountRegion;
   readonly callerArn: string;
   /** True if the caller accepts the risk of a lockout (BypassPolicyLockoutSafetyCheck). */
   readonly isBypassed: boolean;
@@ -73,7 +73,7 @@ const malformed = (message: string): never => refuse('MalformedPolicyDocumentExc
 const PRINCIPAL =
   /^(\*|\d{12}|arn:aws[a-z-]*:(iam|sts)::\d{12}:(root|(user|role|assumed-role|federated-user)\/[^\s:;*?]+)|[a-z0-9.-]+\.amazonaws\.com(\.cn)?)$/;
 
-function isCaller(principal: string, place: Place, callerArn: string): boolean {
+function isCaller(principal: string, place: AccountRegion, callerArn: string): boolean {
   // An account as principal allows everybody with IAM permissions. The simulated caller has all of them.
   const accounts = [place.account, place.policyAccount ?? place.account];
   const arns = accounts.map((account) => accountArn({ ...place, account }));

@@ -3,7 +3,7 @@
  * and stored as JSON. Values such as the key state are computed from them and not stored.
  */
 
-import { keyArn, type Place } from './arn.ts';
+import { type AccountRegion, keyArn } from './arn.ts';
 import { type KeySpec, type KeyUsage, rulesOf } from './key-specs.ts';
 import { refuse, type ServiceErrorName } from './service-error.ts';
 
@@ -159,18 +159,18 @@ const IN_WORDS: Readonly<Record<KeyState, string>> = {
  * Checks that the operation is allowed in the key's state (developer guide, "Key states of AWS KMS keys").
  * Throws ServiceError `DisabledException` for a disabled key, otherwise `KMSInvalidStateException`.
  */
-export function requireState(key: KeyRecord, place: Place, ...allowed: readonly KeyState[]): void {
+export function requireState(key: KeyRecord, place: AccountRegion, ...allowed: readonly KeyState[]): void {
   const state = stateOf(key);
   if (allowed.includes(state)) return;
   const name: ServiceErrorName = state === 'Disabled' ? 'DisabledException' : 'KMSInvalidStateException';
   refuse(name, `${keyArn(place, key.id)} is ${IN_WORDS[state]}.`);
 }
 
-export const refusePendingDeletion = (key: KeyRecord, place: Place): void =>
+export const refusePendingDeletion = (key: KeyRecord, place: AccountRegion): void =>
   requireState(key, place, 'Enabled', 'Disabled', 'PendingImport');
 
 /** For cryptographic operations: checks that the key is enabled and has the right key usage. */
-export function requireUsable(key: KeyRecord, place: Place, usage: KeyUsage, operation: string): void {
+export function requireUsable(key: KeyRecord, place: AccountRegion, usage: KeyUsage, operation: string): void {
   requireState(key, place, 'Enabled');
   if (key.usage !== usage)
     refuse(
@@ -179,7 +179,7 @@ export function requireUsable(key: KeyRecord, place: Place, usage: KeyUsage, ope
     );
 }
 
-export function requireOrigin(key: KeyRecord, place: Place, origin: KeyRecord['origin']): void {
+export function requireOrigin(key: KeyRecord, place: AccountRegion, origin: KeyRecord['origin']): void {
   if (key.origin !== origin)
     refuse(
       'UnsupportedOperationException',

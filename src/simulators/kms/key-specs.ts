@@ -3,7 +3,7 @@
  * ML-DSA, ML-KEM and SM2. They are not simulated.
  */
 import { isInChina } from '../../adapters/kms/identity.ts';
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 
 export const KEY_USAGES = [
   'SIGN_VERIFY',
@@ -117,7 +117,7 @@ export const rulesOf = (spec: KeySpec): KeySpecRules | undefined => RULES[spec];
 /**
  * The length of the material of symmetric and HMAC keys. In the China Regions, symmetric keys are SM4 keys of 128 bits.
  */
-export const materialBytesOf = (spec: KeySpec, { region }: Place): KeySpecRules['bytes'] =>
+export const materialBytesOf = (spec: KeySpec, { region }: AccountRegion): KeySpecRules['bytes'] =>
   spec === 'SYMMETRIC_DEFAULT' && isInChina(region) ? [16, 16] : rulesOf(spec)?.bytes;
 
 const OAEP = ['RSAES_OAEP_SHA_1', 'RSAES_OAEP_SHA_256'];

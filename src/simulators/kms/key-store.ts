@@ -1,7 +1,7 @@
 /** The keys, aliases and grants of one account and region. Several processes may use them at the same time. */
 import { randomBytes } from 'node:crypto';
 import { StateFile } from '../state-file.ts';
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 import type { AliasRecord, GrantRecord, KeyRecord, Material, UsageRecord } from './key-record.ts';
 
 export type Entry =
@@ -35,7 +35,7 @@ export interface StateView {
 const SECRET = 'secret';
 
 /** Name of the state file, without `.db`. */
-export const stateName = ({ account, region }: Place): string => `kms-${account}-${region}`;
+export const stateName = ({ account, region }: AccountRegion): string => `kms-${account}-${region}`;
 
 /**
  * In the state file, a new entry replaces the entry with the same id. A deletion therefore has the same id as the
@@ -73,7 +73,7 @@ export class KeyStore implements StateView {
   #allVisibleMs = 0;
 
   /** Throws the same errors as StateFile. */
-  constructor(stateDir: string | null, place: Place) {
+  constructor(stateDir: string | null, place: AccountRegion) {
     this.#file = new StateFile({
       stateDir,
       name: stateName(place),

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FaultChooser } from '../planned-faults.ts';
-import { iamArn, type Place } from './arn.ts';
+import { type AccountRegion, iamArn } from './arn.ts';
 import { meetDeadlines } from './deadlines.ts';
 import { hideNewKeys, Staleness } from './eventual-consistency.ts';
 import type { KmsFault, KmsFaultPlan } from './faults.ts';
@@ -92,7 +92,7 @@ class SimulatedKms implements KmsService {
   readonly account: string;
   readonly region: string;
   readonly #options: KmsServiceOptions;
-  readonly #place: Place;
+  readonly #place: AccountRegion;
   readonly #store: KeyStore;
   readonly #regions: Regions;
   readonly #wrappingKeys: WrappingKeys;

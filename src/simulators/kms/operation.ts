@@ -3,7 +3,7 @@
  * of list operations.
  */
 
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 import { findKey } from './find-key.ts';
 import type { WrappingKeys } from './import-token.ts';
 import type { KeyRecord } from './key-record.ts';
@@ -11,7 +11,7 @@ import type { Entry, StateView } from './key-store.ts';
 import { refuse } from './service-error.ts';
 
 export interface OperationContext {
-  readonly place: Place;
+  readonly place: AccountRegion;
   readonly callerArn: string;
   readonly nowMs: number;
   /** Operations read the state through this view. A planned fault may make the view return an older state. */

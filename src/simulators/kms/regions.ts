@@ -4,17 +4,17 @@
  * memory of the service that has created them.
  */
 import { readdirSync } from 'node:fs';
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 import { meetDeadlines } from './deadlines.ts';
 import type { KeyRecord, Material } from './key-record.ts';
 import { type Entry, KeyStore, type StateView, stateName } from './key-store.ts';
 
 export class Regions {
   readonly #stateDir: string | null;
-  readonly #home: Place;
+  readonly #home: AccountRegion;
   readonly #stores = new Map<string, KeyStore>();
 
-  constructor(stateDir: string | null, home: Place) {
+  constructor(stateDir: string | null, home: AccountRegion) {
     this.#stateDir = stateDir;
     this.#home = home;
   }

@@ -10,7 +10,7 @@ import { DEFAULT_QUOTAS } from '../../adapters/kms/settings.ts';
 import type { KmsKeySurroundings, TwinBuilder, TwinCopy, TwinKey, TwinOriginal } from '../../device/twin.ts';
 import { type KeyRecord as DeviceKey, labelText } from '../../keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
-import type { Place } from './arn.ts';
+import type { AccountRegion } from './arn.ts';
 import type { KmsFault } from './faults.ts';
 import { materialId, newMaterial } from './key-material.ts';
 import { defaultPolicy } from './key-policy.ts';
@@ -19,7 +19,7 @@ import type { KeySpec } from './key-specs.ts';
 import { type Entry, KeyStore } from './key-store.ts';
 
 /** `serial`: `aws:ACCOUNT:REGION`, as the adapter writes it. */
-function placeOf(serial: string): Place {
+function placeOf(serial: string): AccountRegion {
   const [, account = '', region = ''] = serial.split(':');
   return { account, region };
 }
@@ -154,7 +154,7 @@ function plannedFaults({ seed, keys }: NonNullable<TwinOriginal['faults']>): rea
 }
 
 /** Null for keys that the simulated service does not have, such as ML-DSA keys. */
-function keyLike({ record, material }: TwinKey, place: Place, secret: Buffer): KeyRecord | null {
+function keyLike({ record, material }: TwinKey, place: AccountRegion, secret: Buffer): KeyRecord | null {
   const spec = specOf(record, place);
   if (spec === undefined) return null;
   const bytes = Buffer.from(material);
@@ -179,7 +179,7 @@ function keyLike({ record, material }: TwinKey, place: Place, secret: Buffer): K
   };
 }
 
-function specOf({ type, bits, curve }: TwinKey['record'], { region }: Place): KeySpec | undefined {
+function specOf({ type, bits, curve }: TwinKey['record'], { region }: AccountRegion): KeySpec | undefined {
   if (curve !== undefined) return SPEC_BY_CURVE[curve];
   return KEY_SPECS.find((spec) => {
     const model = specModel(spec, region);

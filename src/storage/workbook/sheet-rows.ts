@@ -10,11 +10,11 @@ export interface SheetRows {
   isHiddenColumn(column: number): boolean;
 }
 
-type Place = Pick<TableCell, 'line' | 'column'>;
+type CellPosition = Pick<TableCell, 'line' | 'column'>;
 /** The cells of each row by its number. A row has gaps where it has no cells. */
 type Grid = Map<number, (TableCell | undefined)[]>;
 
-function placeOf(address: string): Place {
+function placeOf(address: string): CellPosition {
   const [, letters, digits] = /^\$?([A-Z]{1,3})\$?([1-9]\d{0,6})$/.exec(address.toUpperCase()) ?? [];
   if (letters === undefined) throw new WorkbookError('a cell has no valid address');
   return {
@@ -90,7 +90,7 @@ export async function sheetRows(archive: Archive, part: string, context: CellCon
   };
 }
 
-function cornersOf(range: string): readonly [Place, Place] {
+function cornersOf(range: string): readonly [CellPosition, CellPosition] {
   const [from = '', to = from] = range.split(':');
   const [first, last] = [placeOf(from), placeOf(to)];
   if (first.line > last.line || first.column > last.column) throw new WorkbookError('a merged range is not valid');
@@ -101,7 +101,7 @@ function cornersOf(range: string): readonly [Place, Place] {
 function spreadMerged(archive: Archive, grid: Grid, ranges: readonly string[]): void {
   const eachCovered = (
     range: string,
-    visit: (row: (TableCell | undefined)[], at: Place, first: Place) => void,
+    visit: (row: (TableCell | undefined)[], at: CellPosition, first: CellPosition) => void,
   ): void => {
     const [first, last] = cornersOf(range);
     for (let line = first.line; line <= last.line; line += 1) {

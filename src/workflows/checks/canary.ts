@@ -21,7 +21,7 @@ import { Suspension } from '../calls/suspension.ts';
 import { type EarlierCall, type HistoryRun, readEarlierCalls } from '../step/earlier-calls.ts';
 import { type ItemRun, readSource, sourceRole } from '../step/item-context.ts';
 import { recallSteps } from '../step/recall-steps.ts';
-import type { Verdict } from '../step/sequence.machine.ts';
+import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence, type StepRun, undoSteps } from '../step/step-runner.ts';
 import { undo } from '../step/undo.ts';
@@ -192,7 +192,7 @@ async function send(
 
   const transfer = await transferContext(run, { ...canary, key }, prepared, earlierCalls);
   const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
-  let verdict: Verdict;
+  let verdict: SequenceOutcome;
   try {
     verdict = await sequence.walk(run, transfer);
   } catch (error) {

@@ -16,12 +16,12 @@ import { undoItem } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource } from '../step/item-context.ts';
 import { whyNotMigrated } from '../step/later-edits.ts';
-import type { Verdict } from '../step/sequence.machine.ts';
+import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { Sequence } from '../step/step-runner.ts';
 import type { RunContext } from './run-context.ts';
 
-const STATES: Readonly<Record<Verdict, ItemState>> = {
+const STATES: Readonly<Record<SequenceOutcome, ItemState>> = {
   done: 'migrated',
   skipped: 'skipped',
   failed: 'failed',
@@ -57,7 +57,7 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
     if (withdrawn !== null) return withdrawn;
     const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
     const earlierCalls = await readEarlierCalls(run, query);
-    const record = (context: SequenceContext | null, ending: Verdict, failure: KeyferryError | null) =>
+    const record = (context: SequenceContext | null, ending: SequenceOutcome, failure: KeyferryError | null) =>
       recordEnd(run, item, { context, ending, failure, openStep: each.find(({ id }) => earlierCalls.has(id)) });
     const contextFor = (source: SequenceContext['source']): SequenceContext =>
       itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
@@ -121,7 +121,7 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
 
 interface SequenceEnd {
   readonly context: SequenceContext | null;
-  readonly ending: Verdict;
+  readonly ending: SequenceOutcome;
   readonly failure: KeyferryError | null;
   /**
    * The first step that an earlier process began or completed and that this process did not reach. The object that this

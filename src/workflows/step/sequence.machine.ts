@@ -12,10 +12,10 @@ export type Effect =
   | { readonly do: 'reconcile'; readonly step: string }
   | { readonly do: 'wait'; readonly step: string }
   | { readonly do: 'undo' }
-  | { readonly do: 'end'; readonly verdict: Verdict };
+  | { readonly do: 'end'; readonly verdict: SequenceOutcome };
 
 export const VERDICTS = ['done', 'skipped', 'failed', 'attention'] as const;
-export type Verdict = (typeof VERDICTS)[number];
+export type SequenceOutcome = (typeof VERDICTS)[number];
 
 export const SEQUENCE_EVENTS = [
   'step.done',
@@ -116,8 +116,8 @@ export function sequenceStates(spec: SequenceSpec): SequenceStates {
     for (const [name, state] of entries) states[name] = state;
   };
   // Each verdict has its own copy of the after-steps, so the name of a state already says which verdict the item gets.
-  const endOf = (verdict: Verdict): string => `end:${verdict}`;
-  const startOfAfter = (verdict: Verdict): string => {
+  const endOf = (verdict: SequenceOutcome): string => `end:${verdict}`;
+  const startOfAfter = (verdict: SequenceOutcome): string => {
     const first = spec.after[0];
     return first === undefined ? endOf(verdict) : `work:${verdict}/${first}`;
   };

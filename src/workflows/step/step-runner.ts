@@ -32,10 +32,10 @@ import {
   effectOf,
   nextState,
   type SequenceEvent,
+  type SequenceOutcome,
   type SequenceSpec,
   type SequenceStates,
   sequenceStates,
-  type Verdict,
 } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
 import { recordResult, violationError } from './step-result.ts';
@@ -71,7 +71,7 @@ export class Sequence {
    * Resolves with the verdict. Rejects with Suspension if the run has to stop. A later process can then start the
    * sequence again from the journal.
    */
-  async walk(run: StepRun, context: SequenceContext): Promise<Verdict> {
+  async walk(run: StepRun, context: SequenceContext): Promise<SequenceOutcome> {
     let state = this.#states.initial;
     for (;;) {
       const effect = effectOf(this.#states, state);

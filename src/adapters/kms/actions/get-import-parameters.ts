@@ -27,7 +27,7 @@ import {
 } from '../routes.ts';
 import { likeField } from './arguments.ts';
 
-interface Route {
+interface ImportWrapping {
   readonly mechanism: ImportMechanism;
   readonly wrapping: WrappingSpec;
 }
@@ -46,7 +46,7 @@ function wrappingBits(spki: Uint8Array): number | null {
 export async function fetchParameters(
   kms: KmsConnection,
   ref: KeyRef,
-  route: Route,
+  route: ImportWrapping,
 ): Promise<{ readonly spki: Uint8Array; readonly parameters: ImportParameters }> {
   const keyId = keyIdOf(kms, ref);
   const { mechanism, wrapping } = route;
@@ -75,7 +75,7 @@ export async function fetchParameters(
 }
 
 /** Finds errors before the call uses up the quota. Rejects with `capability-missing` or `device-refused`. */
-async function checkRoute(kms: KmsConnection, ref: KeyRef, route: Route): Promise<void> {
+async function checkRoute(kms: KmsConnection, ref: KeyRef, route: ImportWrapping): Promise<void> {
   let metadata = await describeKey(kms, ref);
   // A multi-Region key may be in the state Creating for a moment. It accepts no material in this state.
   if (metadata.KeyState === 'Creating') {

@@ -173,7 +173,7 @@ function check(name: string, value: number): void {
 }
 
 /** A part of the memory of a call. */
-export interface Place {
+export interface MemorySlice {
   readonly address: bigint;
   readonly bytes: Buffer;
 }
@@ -205,7 +205,7 @@ export class CallMemory {
    * The memory is filled with zeros. It never moves, because it belongs to an ArrayBuffer. V8 may move the bytes of a
    * small Uint8Array.
    */
-  room(length: number): Place {
+  room(length: number): MemorySlice {
     let chunk = this.#chunks.at(-1);
     if (chunk === undefined || chunk.length - this.#used < length) {
       chunk = bulkBytes(Math.max(length, CHUNK_BYTES));
@@ -219,13 +219,13 @@ export class CallMemory {
   }
 
   /** A structure whose fields all have 8 bytes, or a single CK_ULONG. */
-  ulongs(...fields: readonly Argument[]): Place {
+  ulongs(...fields: readonly Argument[]): MemorySlice {
     const place = this.room(8 * fields.length);
     new BigUint64Array(place.bytes.buffer, place.bytes.byteOffset, fields.length).set(fields.map(BigInt));
     return place;
   }
 
-  copy(value: Uint8Array): Place {
+  copy(value: Uint8Array): MemorySlice {
     const place = this.room(value.length);
     place.bytes.set(value);
     return place;
@@ -254,7 +254,7 @@ export class CallMemory {
     for (const chunk of this.#chunks) discardBytes(chunk);
   }
 
-  #parameter(type: number, parameter: NonNullable<Mechanism['parameter']>): Place {
+  #parameter(type: number, parameter: NonNullable<Mechanism['parameter']>): MemorySlice {
     switch (parameter.kind) {
       case 'oaep': {
         const { hash, mgf } = parameter;

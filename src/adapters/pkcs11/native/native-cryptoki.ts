@@ -19,7 +19,7 @@ import {
   type TokenInfo,
 } from '../module/cryptoki.ts';
 import { readAttributes } from './attribute-reader.ts';
-import type { FunctionName, ModuleFunctions, Place } from './module-functions.ts';
+import type { FunctionName, MemorySlice, ModuleFunctions } from './module-functions.ts';
 
 /** Flags of pkcs11-base §3. */
 const RW_SESSION = 0x2;
@@ -381,7 +381,7 @@ export class NativeCryptoki implements Cryptoki {
     });
   }
 
-  #created(place: Place, template: readonly Attribute[]): Handle {
+  #created(place: MemorySlice, template: readonly Attribute[]): Handle {
     const handle = handleIn(place);
     const isToken = template.some(({ type, value }) => type === CKA.TOKEN && boolOf(value) === true);
     if (!isToken) this.#sessionObjects.add(handle);
@@ -390,8 +390,8 @@ export class NativeCryptoki implements Cryptoki {
 }
 
 const ulongAt = (bytes: Buffer, start: number): number => Number(bytes.readBigUInt64LE(start));
-const handleIn = ({ bytes }: Place): Handle => bytes.readBigUInt64LE();
-const ulongsIn = ({ bytes }: Place, count: number): bigint[] =>
+const handleIn = ({ bytes }: MemorySlice): Handle => bytes.readBigUInt64LE();
+const ulongsIn = ({ bytes }: MemorySlice, count: number): bigint[] =>
   Array.from({ length: count }, (_, index) => bytes.readBigUInt64LE(8 * index));
 
 /** Removes the padding of token texts, which is blanks, or zero bytes in some modules. */

@@ -49,12 +49,12 @@ const REMEDY = 'only RSA-OAEP keeps its length, so use a route with RSA-OAEP or 
 const padded = (bits: number): number => 8 * Math.ceil(bits / 64);
 
 /** The behaviour of the device for a secret whose length is not a multiple of 8 bytes. */
-type Verdict = 'keeps' | 'pads' | 'refuses' | 'unknown';
+type PaddingBehaviour = 'keeps' | 'pads' | 'refuses' | 'unknown';
 
-const VERDICTS = new Answers<Verdict>((verdict) => verdict !== 'unknown');
+const VERDICTS = new Answers<PaddingBehaviour>((verdict) => verdict !== 'unknown');
 
 /** A test without a result is repeated for the next key, because the device may have been busy. */
-function verdictFor(token: Token, wrap: ResolvedWrap): Promise<Verdict> {
+function verdictFor(token: Token, wrap: ResolvedWrap): Promise<PaddingBehaviour> {
   return VERDICTS.get(token, wrap.name, async () => (await probe(token, wrap)) ?? 'unknown');
 }
 
@@ -97,8 +97,8 @@ async function withTemporaryKeys<T>(token: Token, test: (keep: (key: Handle) => 
   }
 }
 
-function probe(token: Token, wrap: ResolvedWrap): Promise<Verdict | null> {
-  return withTemporaryKeys(token, async (keep): Promise<Verdict> => {
+function probe(token: Token, wrap: ResolvedWrap): Promise<PaddingBehaviour | null> {
+  return withTemporaryKeys(token, async (keep): Promise<PaddingBehaviour> => {
     const { kind, hash } = wrap;
     const template = sessionSecret(CKK.GENERIC_SECRET, [
       ulongAttribute(CKA.VALUE_LEN, PROBE_BYTES),

@@ -155,7 +155,7 @@ export async function discard(token: Token, object: Handle): Promise<void> {
 const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
 
 /** refused: the device has not wrapped the key. other: the result has another format. */
-type Verdict = 'proven' | 'refused' | 'other' | 'unknown';
+type WrapProbeResult = 'proven' | 'refused' | 'other' | 'unknown';
 
 /** Adds each RSA-AES key wrap that the device cannot do in one call, but with two of its other mechanisms. */
 function withHybrids(resolved: ReadonlyMap<string, ResolvedWrap>, canCombine = true): Map<string, ResolvedWrap> {
@@ -190,7 +190,7 @@ class WrapProbe {
   readonly #token: Token;
   readonly #tested = new Set<string>();
   readonly #made: Handle[] = [];
-  readonly #formats = new Map<number, Promise<KeyWrapFormat | Exclude<Verdict, 'proven'>>>();
+  readonly #formats = new Map<number, Promise<KeyWrapFormat | Exclude<WrapProbeResult, 'proven'>>>();
   #payload: Promise<Payload | null> | undefined;
   #kek: Promise<TemporaryKek | null> | undefined;
   #publicKey: Promise<Handle | null> | undefined;
@@ -247,7 +247,7 @@ class WrapProbe {
     return null;
   }
 
-  async #judge(descriptor: WrapMechanism, mechanism: Mechanism): Promise<Verdict> {
+  async #judge(descriptor: WrapMechanism, mechanism: Mechanism): Promise<WrapProbeResult> {
     const { kind, hash } = descriptor;
     if (hash !== undefined) return await this.#judgeRsa(mechanism, { kind, hash });
     const formatTest = this.#formats.get(mechanism.type) ?? this.#format(mechanism);
@@ -257,7 +257,7 @@ class WrapProbe {
     return format === descriptor.kind ? 'proven' : 'other';
   }
 
-  async #judgeRsa(mechanism: Mechanism, format: RsaFormat): Promise<Verdict> {
+  async #judgeRsa(mechanism: Mechanism, format: RsaFormat): Promise<WrapProbeResult> {
     this.#publicKey ??= this.#create(() => importProbeKey(this.#token));
     const [payload, publicKey] = await allOf([this.#payloadKey(), this.#publicKey]);
     if (payload === null || publicKey === null) return 'unknown';
@@ -272,7 +272,7 @@ class WrapProbe {
     return 'proven';
   }
 
-  async #format(mechanism: Mechanism): Promise<KeyWrapFormat | Exclude<Verdict, 'proven'>> {
+  async #format(mechanism: Mechanism): Promise<KeyWrapFormat | Exclude<WrapProbeResult, 'proven'>> {
     this.#kek ??= this.#readableKek();
     const payload = await this.#payloadKey();
     const { handle: kek, bytes: kekBytes = null } = (await this.#kek) ?? {};

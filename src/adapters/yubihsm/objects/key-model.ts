@@ -120,16 +120,16 @@ const KEY_TYPES: readonly number[] = [
 export const isKeyObject = (type: number): boolean => KEY_TYPES.includes(type);
 
 /** A type of object that can hold a certain kind of key, or its public key. */
-export interface Place {
+export interface KeyHolder {
   readonly objectType: number;
   readonly isHalf: boolean;
 }
 
-const place = (objectType: number): Place => ({ objectType, isHalf: false });
-const half = (objectType: number): Place => ({ objectType, isHalf: true });
+const place = (objectType: number): KeyHolder => ({ objectType, isHalf: false });
+const half = (objectType: number): KeyHolder => ({ objectType, isHalf: true });
 
 /** Returns the places where a key of this class and type can be. */
-export function placesOf(keyClass: KeyClass, type: KeyType): readonly Place[] {
+export function placesOf(keyClass: KeyClass, type: KeyType): readonly KeyHolder[] {
   const { 'asymmetric-key': asymmetric, 'wrap-key': wrap } = OBJECT_TYPE;
   switch (keyClass) {
     case 'private':

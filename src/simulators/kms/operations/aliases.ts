@@ -3,7 +3,7 @@
  * account and region, and a key has at most 50 aliases.
  */
 
-import { aliasArn, type Place } from '../arn.ts';
+import { type AccountRegion, aliasArn } from '../arn.ts';
 import { findKey } from '../find-key.ts';
 import { type AliasRecord, type KeyRecord, refusePendingDeletion, seconds } from '../key-record.ts';
 import type { StateView } from '../key-store.ts';
@@ -26,11 +26,11 @@ function requireName(name: string): void {
   if (name.startsWith('alias/aws/')) refuse('NotAuthorizedException');
 }
 
-function aliasOf(state: StateView, place: Place, name: string): AliasRecord {
+function aliasOf(state: StateView, place: AccountRegion, name: string): AliasRecord {
   return state.alias(name) ?? refuse('NotFoundException', `Alias ${aliasArn(place, name)} is not found.`);
 }
 
-function targetOf(state: StateView, place: Place, reference: string): KeyRecord {
+function targetOf(state: StateView, place: AccountRegion, reference: string): KeyRecord {
   if (reference.includes('alias/')) refuse('ValidationException', 'Aliases must refer to keys. Not aliases');
   const key = findKey(state, place, reference, 'keys-and-aliases');
   refusePendingDeletion(key, place);
@@ -99,7 +99,7 @@ export const listAliases = readOperation({ KeyId: keyId, ...paging }, ({ view, p
 
 function shown(
   alias: Pick<AliasRecord, 'name'> & Partial<AliasRecord>,
-  place: Place,
+  place: AccountRegion,
 ): Readonly<Record<string, unknown>> {
   const { name, keyId: target, createdMs, updatedMs } = alias;
   return {

@@ -1,6 +1,6 @@
 /** Encrypt, Decrypt and ReEncrypt, with symmetric keys and with RSA keys (RSAES-OAEP). */
 import { constants, createPublicKey, privateDecrypt, publicEncrypt } from 'node:crypto';
-import { keyArn, type Place } from '../arn.ts';
+import { type AccountRegion, keyArn } from '../arn.ts';
 import { decryptUnder, type EncryptionContext, encryptUnder, readHead } from '../ciphertext.ts';
 import { findKey } from '../find-key.ts';
 import { privateKeyOf } from '../key-material.ts';
@@ -94,7 +94,11 @@ interface DecryptionKey {
  * Finds the key for a decryption. A symmetric ciphertext contains the id of its key. If the request names a key too, it
  * must be the same key.
  */
-function decryptionKey(view: StateView, place: Place, { reference, algorithm, sealed }: DecryptionKey): KeyRecord {
+function decryptionKey(
+  view: StateView,
+  place: AccountRegion,
+  { reference, algorithm, sealed }: DecryptionKey,
+): KeyRecord {
   if (algorithm !== 'SYMMETRIC_DEFAULT') {
     if (reference === undefined)
       return refuse('ValidationException', 'KeyId must be specified for asymmetric KMS keys.');

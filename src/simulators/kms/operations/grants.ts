@@ -1,6 +1,6 @@
 /** The operations on grants. Grants are stored, but calls are not checked against them. */
 import { randomBytes } from 'node:crypto';
-import { accountArn, keyArn, type Place } from '../arn.ts';
+import { type AccountRegion, accountArn, keyArn } from '../arn.ts';
 import { findKey } from '../find-key.ts';
 import { endDryRun, type GrantRecord, isSymmetric, type KeyRecord, requireState, seconds } from '../key-record.ts';
 import {
@@ -168,7 +168,7 @@ const sameGrant = (a: GrantRecord, b: GrantRecord): boolean => contentOf(a) === 
 const contentOf = ({ name, grantee, retiring, services = [], operations, constraints }: GrantRecord): string =>
   JSON.stringify([name, grantee, retiring, services, operations, constraints]);
 
-function shown(grant: GrantRecord, place: Place): Readonly<Record<string, unknown>> {
+function shown(grant: GrantRecord, place: AccountRegion): Readonly<Record<string, unknown>> {
   const { services = [] } = grant;
   return {
     KeyId: keyArn(place, grant.keyId),

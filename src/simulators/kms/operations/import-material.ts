@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { isInChina } from '../../../adapters/kms/identity.ts';
-import { keyArn, type Place } from '../arn.ts';
+import { type AccountRegion, keyArn } from '../arn.ts';
 import { findKey } from '../find-key.ts';
 import { type ImportToken, openToken, sealToken, unwrapMaterial } from '../import-token.ts';
 import { materialId, parsePrivateKey, requireFitting } from '../key-material.ts';
@@ -38,7 +38,7 @@ const TOKEN_LIFE_MS = 24 * 3_600_000;
 const LONGEST_VALIDITY_MS = 365 * 24 * 3_600_000;
 
 /** Throws ServiceError if the key does not exist or cannot have imported material. */
-function importableKey(state: StateView, place: Place, reference: string): KeyRecord {
+function importableKey(state: StateView, place: AccountRegion, reference: string): KeyRecord {
   const key = findKey(state, place, reference);
   requireOrigin(key, place, 'EXTERNAL');
   return key;
@@ -93,7 +93,7 @@ export const getParametersForImport = changeOperation(
  * Checks the combination of wrapping algorithm, wrapping key and key spec (API reference, GetParametersForImport).
  * Combinations that are not documented are refused.
  */
-function requireRoute(key: KeyRecord, algorithm: string, wrappingSpec: string, { region }: Place): void {
+function requireRoute(key: KeyRecord, algorithm: string, wrappingSpec: string, { region }: AccountRegion): void {
   const isMissing = isInChina(region) && algorithm.startsWith('RSA_AES_KEY_WRAP');
   if (isMissing || !isRoute(key, algorithm, wrappingSpec))
     refuse(
@@ -204,7 +204,7 @@ interface ImportRequest {
  * Returns true if the material is new to the key, and false if it was imported before. Throws ServiceError
  * `IncorrectKeyMaterialException`, `KMSInvalidStateException` or `ValidationException`.
  */
-function requireImportType({ key, id, isKnown, input }: ImportRequest, place: Place): boolean {
+function requireImportType({ key, id, isKnown, input }: ImportRequest, place: AccountRegion): boolean {
   // Only symmetric keys have the parameter ImportType. A replica knows the ids of its primary key's materials before it
   // has any material.
   const isFirst = isSymmetric(key) ? key.materials.every((one) => one.isFromPrimary) : key.materials.length === 0;

@@ -4,7 +4,7 @@
  * never carried out.
  */
 import { randomBytes } from 'node:crypto';
-import { keyArn, type Place } from '../arn.ts';
+import { type AccountRegion, keyArn } from '../arn.ts';
 import { findKey } from '../find-key.ts';
 import { materialId, newMaterial } from '../key-material.ts';
 import {
@@ -36,7 +36,7 @@ import { refuse } from '../service-error.ts';
 const DEFAULT_PERIOD_DAYS = 365;
 const MAX_ON_DEMAND = 25;
 
-function requireSymmetric(key: KeyRecord, place: Place): void {
+function requireSymmetric(key: KeyRecord, place: AccountRegion): void {
   if (!isSymmetric(key))
     refuse(
       'UnsupportedOperationException',
@@ -44,7 +44,7 @@ function requireSymmetric(key: KeyRecord, place: Place): void {
     );
 }
 
-function requireAutomaticRotation(key: KeyRecord, place: Place): void {
+function requireAutomaticRotation(key: KeyRecord, place: AccountRegion): void {
   requireSymmetric(key, place);
   requireOrigin(key, place, 'AWS_KMS');
   requireState(key, place, 'Enabled');
