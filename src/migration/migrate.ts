@@ -203,7 +203,9 @@ async function migrateInPool(
   // The ledger only explains why objects still need the old device, and reading it takes long.
   const ledger = objects.length === 0 ? new Ledger() : await ledgerIn(options.home, work.options);
   const situation = { objects, listed, versions, stages: shown(), ledger, lostUses: check?.lostUses };
-  const waitingFor = waitsOf(work, { ...situation, ...options, keyStages: stages });
+  // A stage that has run has released its list of keys.
+  const keyStages = stages.filter((stage) => plans.get(stage)?.run === undefined);
+  const waitingFor = waitsOf(work, { ...situation, ...options, keyStages });
   return result({ waitingFor, unlisted: unlistedOf(work, situation), check, cutOverKeys: cutOverKeys || undefined });
 }
 

@@ -19,6 +19,7 @@ import {
 } from '../plan-model/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { type Plan, releaseItems } from '../plan-model/model.ts';
+import { releaseField } from '../plan-model/release-field.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Wait } from '../report/documents.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
@@ -36,7 +37,7 @@ const MAX_CHANGES = 10;
 const WHOLE_PLAN = 'migration-plan';
 
 export class SavedPlan {
-  /** Has no items during the survey and the check, which need the memory. */
+  /** Its items are released during the survey and the check, which need the memory. */
   #plan: MigrationPlan;
   /** The names of all objects in the plan. The survey takes out those that have arrived. */
   readonly #open = new Set<string>();
@@ -137,25 +138,34 @@ export class SavedPlan {
     for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(keptName(record.locator));
   }
 
-  /** Forgets the items, rows and other objects. The stages of sharing have none. */
+  /**
+   * Frees the memory of the items, rows and other objects. The stages of sharing stay readable, because they run after
+   * the check. They have no items.
+   */
   release(): void {
     for (const pin of this.#pins.splice(0)) pin.release();
-    for (const { plan } of this.#plan.stages) releaseItems(plan);
-    this.#plan = { ...this.#plan, rows: [], others: [] };
+    for (const { plan, oldKeys } of this.#plan.stages) if (oldKeys === undefined) releaseItems(plan);
+    this.#releaseRowsAndOthers();
   }
 
-  /** Gets the new plan of each stage. */
+  #releaseRowsAndOthers(): void {
+    releaseField(this.#plan, 'rows');
+    releaseField(this.#plan, 'others');
+  }
+
+  /** Call this with today's plan of each stage. It adds the files that the saved plan lacks to `appeared`. */
   planned({ items }: Plan): void {
     const named = new Set(this.appeared.map(({ label }) => label));
     for (const { label, reason, source } of items)
       if (reason === APPEARED && source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
   }
 
-  /** All stages but those of sharing, and those whose keys have all moved. */
+  /** Reads the file again, and returns its stages. Leaves out sharing, and a move whose keys have all arrived. */
   async stages(work: Work): Promise<readonly Stage[]> {
     const again = await readMigrationPlan(this.#path);
     expectDigest(again.head, { expectDigest: this.head.digest });
-    this.#plan = { ...again, rows: [], others: [] };
+    this.#plan = again;
+    this.#releaseRowsAndOthers();
     const stages: Stage[] = [];
     for (const saved of this.#plan.stages) {
       const hasMoved = saved.name === 'move' && ![...keysOf(saved).keys()].some((name) => this.#open.has(name));

@@ -13,6 +13,7 @@ import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { releaseField } from '../plan-model/release-field.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import { actionsOf } from '../playbook/actions.ts';
 import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
@@ -256,12 +257,11 @@ export function runStage(
 }
 
 /**
- * Empties the list of keys of a stage that has run, because the check needs the memory. A stage that converts files
- * keeps its list, which the cut-over uses too.
+ * Frees the list of keys of a stage that has run, because the check needs the memory. Reading `keyList.found`
+ * afterwards throws. A stage that converts files keeps its list, because the cut-over uses the same list.
  */
 export function releaseKeys({ playbook, keyList }: Stage): void {
-  if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList)
-    (keyList.found as Map<string, unknown>).clear();
+  if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList) releaseField(keyList, 'found');
 }
 
 /**

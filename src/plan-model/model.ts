@@ -11,6 +11,7 @@ import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
 import type { Listing } from './key-list.ts';
+import { releaseField } from './release-field.ts';
 import { trialSentences } from './trial-sentences.ts';
 
 /**
@@ -264,12 +265,9 @@ export interface Plan {
   readonly items: readonly PlanItem[];
 }
 
-/**
- * Empties the list of items, for a plan whose items nobody reads any more. Functions that wait for a run still refer to
- * its plan, so the items would stay in memory until the command ends.
- */
+/** Frees the memory of the items. The head stays readable, and reading `items` afterwards throws. */
 export function releaseItems(plan: Plan): void {
-  (plan.items as PlanItem[]).length = 0;
+  releaseField(plan, 'items');
 }
 
 export function summaryOf(items: readonly PlanItem[]): PlanSummary {

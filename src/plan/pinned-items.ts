@@ -3,6 +3,7 @@ import { locatorName } from '../keys/key-record.ts';
 import { newNameInWords } from '../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { releaseField } from '../plan-model/release-field.ts';
 import { fileDifference, keyDifference } from './compare-inventory.ts';
 
 export interface Pin {
@@ -13,7 +14,7 @@ export interface Pin {
   objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
   /** Returns the promised items of which a new plan has nothing under the same name. */
   missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
-  /** Frees the memory. The pin then allows nothing. */
+  /** Frees the memory. `objection` and `missingFrom` throw afterwards. */
   release(): void;
 }
 
@@ -27,42 +28,53 @@ const changed = (how: string): Pick<PlanItem, 'action' | 'reason'> => ({
   reason: `it has changed since the plan was made: ${how}`,
 });
 
+/** The items of a saved stage, arranged for the questions that a pin answers. */
+interface SavedItems {
+  readonly all: readonly PlanItem[];
+  readonly promised: ReadonlySet<PlanItem>;
+  /** The key of an item covers the fingerprint, which is the same as long as the salt is. */
+  readonly byKey: ReadonlyMap<string, PlanItem>;
+  /** The names of all items. They are collected only when an item with an unknown key appears. */
+  names?: ReadonlySet<string>;
+}
+
 export function pinOf(stage: SavedStage): Pin {
-  const { head, items } = stage.plan;
-  const promised = new Set(promisedItems(stage));
-  // The key of an item covers the fingerprint, which is the same as long as the salt is.
-  const byKey = new Map(items.map((item) => [item.key, item]));
-  let names: ReadonlySet<string> | undefined;
+  const held = { savedItems: savedItemsOf(stage) };
   return {
-    head,
+    head: stage.plan.head,
     mayExpose: mayExpose(stage),
-    objection(item) {
-      if (item.action === 'duplicate' || item.action === 'skip') return null;
-      const saved = byKey.get(item.key);
-      if (saved === undefined) {
-        names ??= new Set(items.map(nameOf));
-        return names.has(nameOf(item))
-          ? changed('another key now has its class, type, id and label')
-          : { action: 'skip', reason: APPEARED };
-      }
-      if (item.action === 'block') return null;
-      if (!promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
-      const how = differenceOf(saved.source, item.source);
-      return how === null ? null : changed(how);
-    },
-    release() {
-      promised.clear();
-      byKey.clear();
-      names = undefined;
-    },
-    missingFrom(present) {
-      // The key of an item covers its name, so names are needed only for the items with other keys.
-      const keys = new Set(present.map(({ key }) => key));
-      const unseen = [...promised].filter(({ key }) => !keys.has(key));
-      const found = new Set(unseen.length === 0 ? [] : present.map(nameOf));
-      return unseen.filter((item) => !found.has(nameOf(item)));
-    },
+    objection: (item) => objectionTo(item, held.savedItems),
+    missingFrom: (present) => missingItems(held.savedItems, present),
+    release: () => releaseField(held, 'savedItems'),
   };
+}
+
+function savedItemsOf(stage: SavedStage): SavedItems {
+  const all = stage.plan.items;
+  return { all, promised: new Set(promisedItems(stage)), byKey: new Map(all.map((item) => [item.key, item])) };
+}
+
+function objectionTo(item: PlanItem, savedItems: SavedItems): Pick<PlanItem, 'action' | 'reason'> | null {
+  if (item.action === 'duplicate' || item.action === 'skip') return null;
+  const saved = savedItems.byKey.get(item.key);
+  if (saved === undefined) {
+    savedItems.names ??= new Set(savedItems.all.map(nameOf));
+    return savedItems.names.has(nameOf(item))
+      ? changed('another key now has its class, type, id and label')
+      : { action: 'skip', reason: APPEARED };
+  }
+  if (item.action === 'block') return null;
+  if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
+  const how = differenceOf(saved.source, item.source);
+  return how === null ? null : changed(how);
+}
+
+function missingItems({ promised }: SavedItems, present: readonly PlanItem[]): readonly PlanItem[] {
+  // The key of an item covers its name, so names are needed only for the items with other keys.
+  const keys = new Set(present.map(({ key }) => key));
+  const unseen = [...promised].filter(({ key }) => !keys.has(key));
+  const found = new Set(unseen.length === 0 ? [] : present.map(nameOf));
+  return unseen.filter((item) => !found.has(nameOf(item)));
 }
 
 function differenceOf(was: PlanItem['source'], is: PlanItem['source']): string | null {

@@ -48,7 +48,7 @@ export interface Attendance {
 
 /**
  * Rejects with `plan-blocked` or `plaintext-not-allowed`. Releases the items of the plan as soon as the journal has
- * them.
+ * them, so the caller must not read them afterwards.
  */
 export async function start(
   ready: ReadyRun,
@@ -71,6 +71,7 @@ export async function start(
   const store = await openRunStore(options.home, {}, options.journal);
   await takeInventory(options.home, bound, plan.head);
   return await follow(async (observer) => {
+    const journalPlan: Plan = { head: journalHead(ready, options), items: plan.items };
     const handle = await startRun({
       store,
       version: packageVersion(),
@@ -87,12 +88,13 @@ export async function start(
       concurrency: options.concurrency ?? null,
       wait: options.wait ?? false,
       run,
-      plan: { ...plan, head: journalHead(ready, options) },
+      plan: journalPlan,
       playbook: bound.playbook,
       stale,
       finished,
     });
     releaseItems(plan);
+    releaseItems(journalPlan);
     return handle;
   });
 }
