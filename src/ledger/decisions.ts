@@ -140,6 +140,9 @@ export class Decisions {
   }
 }
 
-/** A check records a decision, but not the name in its row. So this returns one row for each name of the object. */
+/**
+ * Rebuilds the rows of the list for `leave` from a decision that a check has recorded. The record does not say by which
+ * name the row referred to the object, so the result has one row for each possible name.
+ */
 const rowsBehind = ({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] =>
   formsOfObject(object).flatMap((form) => [...new Set(['', object.id])].map((id) => ({ by, reason, form, id })));

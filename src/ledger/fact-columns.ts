@@ -58,7 +58,7 @@ function column<Fact extends Dated, Shared extends object, Own>(
 
 const NONE: readonly never[] = [];
 
-/** Has one column for each position in the lists. */
+/** Stores a list of facts for each row. One inner column has the first fact of every row, another the second, and so on. */
 function lists<Fact>(newColumn: () => Column<Fact | undefined>): Column<readonly Fact[]> {
   const positions: Column<Fact | undefined>[] = [];
   return {

@@ -260,7 +260,9 @@ export async function fileStages(
   const [converting, committing]: [Stage[], Stage[]] = [[], []];
   for (const [name, { path, keysWithFiles }] of manifests) {
     const isRefused = name === 'data' && !canReencryptFiles(from, to);
-    // A copy on a PKCS#11 device reads whole files as they are. Otherwise the plan refuses them, and says what to do.
+    // Whole files can be re-encrypted only between two tokens. Another source needs no stage for them if the new device
+    // has PKCS#11, because the copy of a key decrypts the files unchanged. For other new devices the stage stays, so
+    // that its plan refuses the files and says what to do.
     if (keysWithFiles?.length === 0 || (isRefused && isKind(to, 'pkcs11'))) continue;
     const fields = { input: { manifest: path }, ...(keysWithFiles && { keyList: chosenKeys(keysWithFiles, listed) }) };
     converting.push({ name, playbook: await playbookOf(work, name), ...fields });

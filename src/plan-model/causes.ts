@@ -62,14 +62,14 @@ export const stepSentence = ({ block, id, target, action }: Step, reason: string
 export const leftBehindIn = (warning: string): string | undefined =>
   /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s.exec(warning)?.[1];
 
-/** The reason of a leftover that its run still needs. */
+/** The `reason` that a result gives for a temporary object which stays on a device because its run has not ended. */
 export const HELD = 'held by this run until it ends; resume or cancel it';
 
 export const isHeld = ({ reason }: { readonly reason: string }): boolean => reason === HELD;
 
 const ENDING = 'not deleted yet: ';
 
-/** The reason of a leftover that its device will end by itself. `fate` says how. */
+/** Returns the `reason` for an object that its device will delete later by itself. `fate` says how. */
 export const endingReason = (fate: string): string => `${ENDING}${fate}`;
 
 export const isEnding = ({ reason }: { readonly reason: string }): boolean => reason.startsWith(ENDING);

@@ -46,7 +46,10 @@ The files in this folder hold the keys of the simulated devices IN CLEAR TEXT. T
 Never put a production key into a simulated device. ${ADVICE}
 `;
 
-/** In the README of older versions. Whoever follows it loses the keys of the device. */
+/**
+ * Older versions wrote this advice into the README of a state folder. Following it deletes the keys of the device, so
+ * `prepareStateDir` replaces it.
+ */
 const OLD_ADVICE = /Delete this folder to start with empty \w+\./;
 
 /**

@@ -76,7 +76,10 @@ const MAX_UNANSWERED = 8;
 const CLOSE_WAIT_MS = 2_000;
 /** Time after the exit of ssh in which its last output may arrive. */
 const LAST_WORDS_MS = 200;
-/** As for modules: some leave half an object behind when they are interrupted. */
+/**
+ * How long `close` waits for calls that are still running. Some PKCS#11 modules leave an incomplete object on the
+ * device if a call is interrupted.
+ */
 const LAST_CALL_MS = 10_000;
 
 export class SshHost implements DeviceHost {

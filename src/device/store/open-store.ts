@@ -143,7 +143,10 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
     };
   }
 
-  /** False if the reference has a sample from `arrivedRef`, and this key has not produced it. */
+  /**
+   * `arrivedRef` can store a sample in a reference: some data and its ciphertext under the key that arrived. Returns
+   * false if the reference has such a sample and `key` does not match it, which shows that `key` is another key.
+   */
   async fitsSample(key: KeyOf<Store>, { locator }: KeyRef): Promise<boolean> {
     const sample = Buffer.from(locator.uniqueId ?? '', 'hex');
     if (sample.length !== 2 * PROBE_BLOCKS.length) return true;

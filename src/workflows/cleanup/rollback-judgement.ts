@@ -328,7 +328,8 @@ async function requireCopies(run: JudgedRun, context: SequenceContext, copies: C
     const arrival = arrivalOf(call.step.spec);
     const target = arrival === null ? undefined : call.outputs[arrival.key];
     if (!isKeyRef(target) || !secretKeys(creations).some((key) => isSame(key, target))) continue;
-    // New material is a copy of nothing. Its key does not use it yet.
+    // A `renew` step generates new material, so there is no source key to compare it with. The key that gets the
+    // material does not use it yet.
     if (call.step.spec.role?.kind === 'renew') proven.add(locatorName(target.locator));
     if (proven.has(locatorName(target.locator))) continue;
     const result = await comparisonOf(run, source, recorded !== null && isSame(recorded, target) ? recorded : target);

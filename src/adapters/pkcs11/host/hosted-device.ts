@@ -77,8 +77,9 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
     reconcile: async (request, source) => {
       const answer = await device.reconcile(request, source);
       if (answer.state !== 'absent' || !(await isUnreliable())) return answer;
-      // Other calls are running in the first process, so it is ended only if it does not see the object, which the next
-      // steps need.
+      // The writing process may have missed the object, so a new process searches too. If the new process finds the
+      // object, the writing process must end, because the next steps need that object. If not, the writing process
+      // stays, because other calls are running in it.
       const other = await new HostedDevice({ name: options.name, readActions, start: () => start(false) }).open();
       try {
         const truth = await other.reconcile(request, source);
