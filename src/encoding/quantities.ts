@@ -26,16 +26,11 @@ export function duration(seconds: number): string {
   return `${Math.floor(whole / 3600)} h ${Math.floor((whole % 3600) / 60)} min`;
 }
 
-/** Local date and time as `YYYY-MM-DD hh:mm:ss`. */
-export function dateTime(milliseconds: number): string {
-  const date = new Date(milliseconds);
-  const two = (value: number): string => String(value).padStart(2, '0');
-  const day = `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
-  return `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`;
-}
+/** Formats a time in UTC without naming the zone, for a table whose heading names it. */
+export const timeInColumn = (at: number): string => new Date(at).toISOString().slice(0, 19).replace('T', ' ');
 
 /** Formats a time in UTC, because people in other time zones may read it, also years later. */
-export const time = (at: number): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
+export const time = (at: number): string => `${timeInColumn(at)} UTC`;
 
 /** Returns the day in UTC as `YYYY-MM-DD`. */
 export const dayOf = (at: number): string => new Date(at).toISOString().slice(0, 10);

@@ -116,7 +116,7 @@ describe('a migration that needs approvals from two of three people', () => {
     });
     const shown = await fixture.keyferry('status');
     expect(shown.stdout).toMatch(
-      /Waits for approval of step wrapper \(classic\.import-public-key\) until .*: 0 of 2 \(nobody yet\)/,
+      /Waits for approval of step wrapper \(classic\.import-public-key\) until .* UTC: 0 of 2 \(nobody yet\)/,
     );
     expect(shown.stdout).toContain('keyferry approval-request latest');
 

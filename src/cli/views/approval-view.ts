@@ -2,7 +2,7 @@
 
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
-import { dateTime, quantity } from '../../encoding/quantities.ts';
+import { quantity, time } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../plan-model/migration-plan.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
@@ -28,7 +28,7 @@ export interface WrittenStatement extends StatementFile {
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {
   const { request, approvers, state } = record;
   const step = escapeControls(`${request.step} (${actionOf(request.step, plan)})`);
-  const until = dateTime(request.expiresAt);
+  const until = time(request.expiresAt);
   if (state === 'granted') return styles.dim(`Step ${step} was approved by ${escapeControls(approvers.join(', '))}`);
   if (state === 'expired') return `${styles.yellow('Not approved in time')}: step ${step}, until ${until}`;
   if (state === 'approved')
@@ -87,7 +87,7 @@ export class ApprovalView {
 
   #planLine({ state, digest, expires, approved, quorum, mayStillSign: open }: PlanApprovalDocument): string {
     const { styles } = this.#screen;
-    const [plan, until] = [`the plan ${digest.slice(0, 16)}`, dateTime(Date.parse(expires))];
+    const [plan, until] = [`the plan ${digest.slice(0, 16)}`, time(Date.parse(expires))];
     const signers = escapeControls(approved.join(', ') || 'nobody yet');
     if (state === 'approved')
       return `${styles.green('Approved')}: ${plan}, by ${signers}. Its stages must start before ${until}.`;

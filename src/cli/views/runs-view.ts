@@ -1,6 +1,6 @@
 /** Shows the list of runs. */
 
-import { count, dateTime, quantity } from '../../encoding/quantities.ts';
+import { count, quantity, timeInColumn } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, type RunRecord } from '../../standing/run-record.ts';
@@ -42,7 +42,7 @@ async function showTable(screen: Screen, runs: readonly ListedRun[]): Promise<vo
   const right = { align: 'right' } as const;
   const columns = [
     { title: 'RUN' },
-    { title: 'STARTED' },
+    { title: 'STARTED (UTC)' },
     { title: 'STATE' },
     { title: 'KEYS', ...right },
     { title: 'DONE', ...right },
@@ -79,7 +79,7 @@ function row({ run, record, error }: ListedRun, styles: Styles): readonly Cell[]
   const paint = state === 'done' && lost === 0 ? styles.green : isOver(state) ? styles.red : styles.yellow;
   return [
     run,
-    dateTime(record.startedAt),
+    timeInColumn(record.startedAt),
     paintedCell(state, paint),
     count(counts.total),
     count(counts.migrated + (counts.replaced ?? 0)),

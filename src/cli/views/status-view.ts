@@ -3,7 +3,7 @@
 import { currentApprovals, isUnsigned } from '../../approvals/state.ts';
 import type { ApprovalRecord } from '../../approvals/statement.ts';
 import { serialText } from '../../device/serial-numbers.ts';
-import { count, dateTime, duration, quantity } from '../../encoding/quantities.ts';
+import { count, duration, quantity, time } from '../../encoding/quantities.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
@@ -177,11 +177,11 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
   const paint = state === 'done' ? styles.green : state === 'failed' ? styles.red : styles.yellow;
   const lines = [
     `${styles.bold(`Run ${record.run}`)}  ${escapeControls(plan.title)}`,
-    `  ${paint(state)}, started ${dateTime(record.startedAt)}, ${duration(record.seconds)} at work`,
+    `  ${paint(state)}, started ${time(record.startedAt)}, ${duration(record.seconds)} at work`,
     ...(record.reason === null ? [] : [`  reason: ${escapeControls(record.reason)}`]),
     ...(isOver(state) || record.isOwned || typeof last?.lostAt !== 'number'
       ? []
-      : [`  last sign of life: ${dateTime(last.lostAt)}`]),
+      : [`  last sign of life: ${time(last.lostAt)}`]),
     counts.total === 0
       ? `  ${countsText({ counts, plan }, styles)}`
       : `  ${quantity(counts.total, nounOf(plan))}: ${countsText({ counts, plan }, styles)}`,
@@ -208,7 +208,7 @@ function machineLines(record: RunRecord, styles: Styles, isCalm: boolean): strin
     ? [sessions.at(-1), ...helpers.filter(({ endedAt, lostAt }) => endedAt === null && lostAt === null)]
     : [...sessions, ...helpers];
   const hosts = [...new Set(machines.map((machine) => machine?.host ?? 'not recorded'))];
-  const events = machineEvents(record, dateTime);
+  const events = machineEvents(record, time);
   return [
     ...(hosts.length > 1 || hosts[0] !== (sessions[0]?.host ?? 'not recorded')
       ? [`  machines${isAtWork ? ' at work' : ''}: ${escapeControls(hosts.join(', '))}`]
@@ -226,7 +226,7 @@ function verifiedText(
   noun: 'key' | 'file' | 'object',
   styles: Styles,
 ): string {
-  const when = `verified ${dateTime(at)}: `;
+  const when = `verified ${time(at)}: `;
   if (different > 0) return styles.red(`${when}${quantity(different, noun)} missing or different`);
   const rest = notCompared === 0 ? '' : `, ${count(notCompared)} not comparable`;
   if (same + notCompared + replaced === 0) return `${when}nothing was left to compare`;
