@@ -8,6 +8,15 @@ import type { Io } from './io.ts';
 
 export const canAsk = (io: Io): boolean => io.stdin.isTTY === true && io.stderr.isTerminal;
 
+/** The operator has not agreed. Scripts see an error, but people get a plain line, because nothing has gone wrong. */
+export class DeclinedError extends KeyferryError {
+  constructor() {
+    super('confirmation-required', 'The answer was not yes; nothing was changed.', {
+      hint: 'To continue, answer y or pass --yes.',
+    });
+  }
+}
+
 /**
  * Rejects with `confirmation-required` if there is no terminal or the answer is not yes. With `isEnterYes`, an empty
  * line means yes. Use it only if nothing real can change.
@@ -24,9 +33,7 @@ export async function confirm(
     );
   }
   if (await agrees(io, question, isEnterYes)) return;
-  throw new KeyferryError('confirmation-required', 'The answer was not yes; nothing was changed.', {
-    hint: 'To continue, answer y or pass --yes.',
-  });
+  throw new DeclinedError();
 }
 
 /** For questions after which the command goes on with either answer. Needs a terminal. */

@@ -4,6 +4,7 @@ import { formatDiagnostic } from '../../errors/diagnostic.ts';
 import { DOUBT, statesDoubt } from '../../errors/doubt.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
+import { DeclinedError } from '../terminal/prompt.ts';
 import type { Styles } from '../terminal/styles.ts';
 
 const escapeLines = (text: string): string => text.split('\n').map(escapeControls).join('\n');
@@ -13,6 +14,7 @@ export function failureText(error: unknown, styles: Styles): string {
     const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
     return `${styles.red('This is a bug in keyferry:')} ${escapeLines(stack)}`;
   }
+  if (error instanceof DeclinedError) return error.message;
   // The playbook asks for these signatures, so nothing has gone wrong.
   const word = error.code === 'approval-waiting' ? styles.yellow('Waiting:') : styles.red('Error:');
   const lines = [`${word} ${escapeLines(error.message)} ${styles.dim(`[${error.code}]`)}`];

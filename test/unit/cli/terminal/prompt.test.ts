@@ -1,6 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { choose, confirm } from '../../../../src/cli/terminal/prompt.ts';
+import { createStyles } from '../../../../src/cli/terminal/styles.ts';
+import { failureJson, failureText } from '../../../../src/cli/views/failure-view.ts';
 import { aTerminal, type TestTerminal } from '../../../support/terminal-input.ts';
 
 async function untilAsked(terminal: TestTerminal): Promise<void> {
@@ -23,6 +25,16 @@ describe('confirm', () => {
     await untilAsked(terminal);
     terminal.type(typed);
     await expect(answer).rejects.toMatchObject({ code: 'confirmation-required', exitCode: 2 });
+  });
+
+  test('ends with a plain line after a no, which is still an error in JSON', async () => {
+    const terminal = aTerminal();
+    const answer = confirm(terminal.io, 'Move 3 keys?').catch((error: unknown) => error);
+    await untilAsked(terminal);
+    terminal.type('n\n');
+    const error = await answer;
+    expect(failureText(error, createStyles(false))).toBe('The answer was not yes; nothing was changed.');
+    expect(JSON.parse(failureJson(error)).error.code).toBe('confirmation-required');
   });
 
   test('accepts Enter as yes if only simulators change, but not the end of the input', async () => {
