@@ -29,6 +29,7 @@ test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, which gives los
   fixture.describe(ESCROW);
   expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
   expect(work(await fixture.migrate(0))).toEqual({ escrow: 1 });
+  expect((await fixture.keyferry('status')).stdout).toContain('1 key: 1 escrow copy on spare');
   expect(await findings(fixture, 0)).toEqual({ same: 1 });
   await fixture.keyferry('report', '--all', '--format', 'mapping', '--out', 'mapping.csv');
   const mapping = readFileSync(join(fixture.dir, 'mapping.csv'), 'utf8');

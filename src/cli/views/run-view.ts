@@ -3,6 +3,8 @@
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { missedCount } from '../../plan/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
+import { factLines } from '../../plan-model/facts.ts';
+import { isEscrow } from '../../plan-model/model.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
@@ -151,7 +153,15 @@ function finishedText(finished: number, plan: RunResult['plan']): string {
     return `${quantity(finished, 'key')} now only ${finished === 1 ? 'decrypts or verifies' : 'decrypt or verify'}`;
   // Keys are replaced too, so the word alone would not say what it counts.
   if (workOf(plan).kind === 'commit') return quantity(finished, 'replaced file');
+  if (isEscrow(plan)) return escrowText(finished, plan);
   return `${count(finished)} ${shownOutcome(plan) ?? 'migrated'}`;
+}
+
+/** The same keys move to the new device in the next run, so "migrated" would seem to count them twice. */
+function escrowText(finished: number, plan: RunResult['plan']): string {
+  const copies = quantity(finished, 'escrow copy', 'escrow copies');
+  const [copyStep] = factLines(plan.each, 'copy');
+  return copyStep === undefined ? copies : `${copies} on ${escapeControls(copyStep.device)}`;
 }
 
 export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>, styles: Styles): string {
