@@ -4,6 +4,8 @@
  */
 import { quoted } from '../../encoding/shell-word.ts';
 import {
+  adapterMeantBy,
+  DEVICES_FILE,
   MIGRATION_FILE,
   type RouteWish,
   readStarter,
@@ -21,9 +23,15 @@ export interface InitOptions extends CommonOptions, RouteWish {
   readonly host?: Readonly<Record<string, string>>;
 }
 
+/** The playbook is not explained, because a migration works without a look at it. */
+const GUIDE = `You work with two files:
+  ${DEVICES_FILE}    says how to reach each device.
+  ${MIGRATION_FILE}  describes the whole job, and can name a list of keys with waves and new names.
+`;
+
 export async function init(shell: Shell, dir: string, options: InitOptions): Promise<number> {
   const { host = {} } = options;
-  const files = await writeChosen(shell, dir, options);
+  const files = await writeChosen(shell, dir, { ...options, ...(await withFullNames(shell, options)) });
   const inDir = dir === '.' ? [] : [`cd ${quoted(dir)}`];
   const logins = [...new Set(Object.values(host))].map((each) => `ssh ${quoted(each)} keyferry --version`);
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
@@ -37,15 +45,26 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
     : [`plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])];
   const commands = [...(isTrial ? fill : ['devices']), ...work].map((each) => `${commandName(shell.io)} ${each}`);
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
-  const ofPlaybook = files.playbook === null ? '' : `The migration uses ${files.playbook} only if you edit it.\n`;
-  const guide = hasMigration
-    ? `${MIGRATION_FILE} describes the whole job, and can name a list of keys with waves and new names.\n${ofPlaybook}`
-    : '';
+  const guide = hasMigration ? GUIDE : '';
   const text = options.json
     ? `${JSON.stringify({ dir, files: files.written })}\n`
     : `Wrote ${files.written.join(', ')}.\n${guide}Next:\n${next}`;
   await shell.io.stdout.write(text);
   return 0;
+}
+
+/** Completes the names after `--from` and `--to`, and tells the operator which adapter a short name stands for. */
+async function withFullNames({ io }: Shell, options: InitOptions): Promise<RouteWish> {
+  const starter = await readStarter();
+  const wish: { from?: string; to?: string } = {};
+  for (const side of ['from', 'to'] as const) {
+    const typed = options[side];
+    if (typed === undefined) continue;
+    const adapter = adapterMeantBy(typed, starter);
+    wish[side] = adapter;
+    if (adapter !== typed && !options.json) await io.stderr.write(`--${side} ${typed} means the adapter ${adapter}.\n`);
+  }
+  return wish;
 }
 
 const REAL_TOKENS = { title: 'between two real tokens: look for PKCS#11 modules on this computer' };

@@ -69,6 +69,15 @@ export async function readStarter(): Promise<Starter> {
   return JSON.parse(await readFile(packagedPlaybook('starter.json'), 'utf8')) as Starter;
 }
 
+/**
+ * Returns the adapter whose name begins with `typed`, in any letter case. Returns `typed` itself if no adapter or
+ * several begin like that, so that `writeStarter` can refuse it.
+ */
+export function adapterMeantBy(typed: string, { simulators }: Starter): string {
+  const [adapter, ...others] = Object.keys(simulators).filter((name) => name.startsWith(typed.toLowerCase()));
+  return adapter !== undefined && others.length === 0 ? adapter : typed;
+}
+
 export const DEVICES_FILE = 'devices.yaml';
 export const MIGRATION_FILE = 'migration.yaml';
 
@@ -206,6 +215,10 @@ to: ${to}
 # escrow: spare                          # a second HSM for exportable copies; a key service needs one
 # inputs:                                # inputs of the playbooks
 #   elsewhere: "nothing, says NAME"      # what else is encrypted under the old keys; replaced keys and the destruction need it
+#   subject: "CN={label}, O=Example"     # the subject in the CSR of a replaced key pair that has no certificate
+# trust:                                 # replaced signing keys whose signatures nobody needs any more
+#   - keys: [web-0001]
+#     statement: "REASON, says NAME"
 # approval: { quorum: 2 }                # before each run that changes a device
 # playbooks: { move: ./our-move.yaml }   # in place of a shipped playbook
 `;
