@@ -58,7 +58,9 @@ function column<Fact extends Dated, Shared extends object, Own>(
 
 const NONE: readonly never[] = [];
 
-/** Stores a list of facts for each row. One inner column has the first fact of every row, another the second, and so on. */
+/**
+ * Stores a list of facts per row. One inner column has the first fact of every row, the next the second, and so on.
+ */
 function lists<Fact>(newColumn: () => Column<Fact | undefined>): Column<readonly Fact[]> {
   const positions: Column<Fact | undefined>[] = [];
   return {

@@ -3,10 +3,10 @@ import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapt
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../src/keys/key-record.ts';
 import {
-  type ArrivalRoute,
   listKeys,
   makeKey,
   makeRoute,
+  type Route,
   refOf,
   SALT,
   unwrapCall,
@@ -37,7 +37,7 @@ export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expe
   describe(name, () => {
     let device: KeyDevice;
     let description: DeviceDescription;
-    let route: ArrivalRoute;
+    let route: Route;
     beforeAll(async () => {
       device = await factory();
       description = await device.describe();

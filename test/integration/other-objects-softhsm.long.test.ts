@@ -164,6 +164,16 @@ function expectNoSecret(fixture: Fixture): void {
 }
 
 describe('objects that no key takes along', () => {
+  it('wait for the consent to plaintext only if they are data, after migrate has copied the others', async () => {
+    const fixture = aFixture();
+    addObjects(fixture);
+    const migration = 'keyferry: 1\nmigration: objects\nfrom: source\nto: target\n';
+    writeFileSync(join(fixture.dir, 'migration.yaml'), migration, { mode: 0o600 });
+    const { code, json, stderr } = await fixture.keyferry('migrate', '--yes', '--json');
+    expect(code, stderr).toBe(4);
+    expect(json).toMatchObject({ runs: [{ summary: { migrated: 2 } }], waitingFor: [{ what: 'plaintext' }] });
+  });
+
   it('are copied once, with their attributes; check and overview count them, and a rollback deletes them', async () => {
     const fixture = aFixture();
     addObjects(fixture);
