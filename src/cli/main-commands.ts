@@ -120,6 +120,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option(...MIGRATION)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--dry-run', 'only show the plan', false)
+    .option('--items', 'list every key, object and file of the plan', false)
     .option(
       '-o, --out <FILE>',
       'write the plan of the whole migration to a file, and change no device; you can sign the file and run it later',
@@ -131,7 +132,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option('--allow-plaintext', 'allow keys or data to pass through this computer in plaintext', false)
     .option(
       '--cut-over',
-      'replace the old encrypted files with the re-encrypted files; use this when your applications switch to the new keys',
+      'state that your applications switch to the new keys now: puts re-encrypted files in place, and records that statement for replaced keys that keyferry cannot switch off',
       false,
     )
     .option(...ALL_NOTES)

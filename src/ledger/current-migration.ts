@@ -38,7 +38,7 @@ export interface CurrentMigration {
   /** The manifest of the data keys (DEKs). */
   readonly deks?: ManifestRows | undefined;
   /** Absent if the file cannot be read, or if another file has taken its place. Its manifests still count then. */
-  readonly choices?: Choices;
+  readonly choices?: Choices | undefined;
 }
 
 /** Everything in a migration that lets keys go. The inputs of the command line are included. */
@@ -50,6 +50,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly waitingDays: number | undefined;
   /** True if the migration has that input, even with a value that is no number of days. */
   readonly hasWaitingTime: boolean;
+  /** The days that a new run of step 3 would wait. Undefined if its playbook does not say that in the usual way. */
+  readonly daysOfStep3: number | undefined;
   /** The number of signatures that each run needs, or 0. */
   readonly quorum: number;
   /** The waves of the list of keys, in the order in which they are due. */
@@ -58,6 +60,10 @@ export interface Choices extends Omit<Consent, 'trust'> {
   waveOf(object: NamedObject): string | undefined;
   /** The name of the device that must have an exportable copy of each key that moves. */
   readonly escrow: string | undefined;
+  /** The path of the list of keys. */
+  readonly keys: string | undefined;
+  /** The path of the folder that gets the CSRs. */
+  readonly requests: string;
   /** The path of the folder into which people put the certificates of successors. */
   readonly certificates: string;
   /** The path of the list of objects that stay behind. */

@@ -2,6 +2,7 @@
  * Holds the facts about one object of a device. Every fact has a time, because a rollback, a retry or `verify` can
  * change an old run after newer runs have ended. The newest fact counts.
  */
+
 import type { OtherObject } from '../device/adapter.ts';
 import { sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
@@ -19,6 +20,7 @@ import {
 } from '../keys/key-record.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn } from './fact-columns.ts';
+import type { Finding } from './gate/findings.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 
@@ -90,6 +92,14 @@ export interface Outcome extends Dated {
 export interface Decision {
   readonly by: string;
   readonly reason: string;
+}
+
+/** Says why an object still needs its old device. The fields are those of a result of a check. */
+export interface Objection {
+  readonly finding: Finding;
+  readonly reason: string;
+  readonly lost?: readonly string[] | undefined;
+  readonly file?: string | undefined;
 }
 
 /** The ledger keeps this about a key that was seen on its device. */
@@ -197,6 +207,12 @@ export class KeyEntry {
   declare replacedVersion: number | undefined;
   /** Set if the newest check has found no copy that decrypts the data of the old device. */
   declare hasOtherFormat: true | undefined;
+  /** Set if the key has a CA certificate or a self-signed one, so that verifiers may have stored it. */
+  declare isTrustAnchor: true | undefined;
+  /** When the copy expires according to the newest check, in milliseconds since the epoch. */
+  declare expiresAt: number | undefined;
+  /** Set if the newest check has found that the name in a statement about trust fits several keys. */
+  declare hasAmbiguousName: true | undefined;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
   /** The uses that the key had when somebody last saw it. */
@@ -240,7 +256,7 @@ export class KeyEntry {
    * The reason why the newest check found that the key is still needed. A later run that finishes the key removes this
    * objection.
    */
-  declare objection: (Dated & { readonly reason: string }) | undefined;
+  declare objection: (Dated & Objection) | undefined;
 
   constructor(locator: Locator, table: FactTable) {
     this.#table = table;
@@ -364,5 +380,7 @@ export interface ObjectEntry {
   copy?: Dated;
   /** When the newest check looked for a copy. */
   checkedAt?: number;
+  /** Set if that check has found no copy. */
+  objection?: Objection | undefined;
   decision?: Decision;
 }

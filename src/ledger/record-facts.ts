@@ -2,7 +2,7 @@
 
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
-import { lacksStatement } from '../plan-model/causes.ts';
+import { expiryIn, isAmbiguousTrust, lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
@@ -52,6 +52,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
         object: line.other,
         copy,
         checkedAt: result === undefined ? earlier?.checkedAt : at,
+        objection: result === undefined || isCleared(result) ? earlier?.objection : result,
         decision: result?.decision ?? earlier?.decision,
       });
       continue;
@@ -61,6 +62,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');
     if (isComplete) entry.isCertified = line.isCertified;
+    if (line.isTrustAnchor) entry.isTrustAnchor = true;
     if (result !== undefined) addResult(ledger, { entry, view }, result, fact);
   }
   if (isComplete)
@@ -145,6 +147,9 @@ function addResult(
   const isTrustOpen = finding === 'open-trust';
   if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
     entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
+  if (isTrustOpen && isAmbiguousTrust(reason)) entry.hasAmbiguousName = true;
+  const expiresAt = finding === 'expiring' || finding === 'service-need' ? expiryIn(reason) : undefined;
+  if (expiresAt !== undefined) entry.expiresAt = expiresAt;
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
   if (FINDINGS[finding].mayGo)
     entry.outcomes = entry.outcomes.map((each) =>
@@ -156,5 +161,6 @@ function addResult(
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   // The ledger itself knows whether a statement is still missing.
   const isWaiting = lacksStatement(reason) || isTrustOpen || finding === 'other-format';
-  entry.objection = isCleared(result) || isDoneSince || isWaiting ? undefined : { by, at, reason };
+  const isObjecting = !isCleared(result) && !isDoneSince && !isWaiting;
+  entry.objection = isObjecting ? { by, at, finding, reason, lost: result.lost, file } : undefined;
 }

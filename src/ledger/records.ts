@@ -49,7 +49,12 @@ export const notesOf = ({ device, notes }: RecordHead): readonly string[] =>
   notes ?? [`An earlier release has checked ${device.name}, and may have missed objects. Check it again.`];
 
 export type ListedObject =
-  | { readonly key: KeyView; readonly isCertified: boolean }
+  | {
+      readonly key: KeyView;
+      readonly isCertified: boolean;
+      /** Only in a check: set if the key has a CA certificate or a self-signed one. */
+      readonly isTrustAnchor?: true;
+    }
   | { readonly other: Omit<OtherObject, 'owners'> };
 
 /** The finding of a check for one object. */

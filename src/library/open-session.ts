@@ -6,7 +6,7 @@ import { fetchSharedRuns } from '../journal/run-store.ts';
 import { checkOldDevice } from '../migration/check/check-old-device.ts';
 import { checkJson } from '../migration/check/check-report.ts';
 import { type Attendant, migrate } from '../migration/migrate.ts';
-import type { MigrationResult } from '../migration/progress.ts';
+import type { MigrationResult } from '../migration/result.ts';
 import { retire } from '../migration/retire.ts';
 import type { MigrationOptions as CommonOptions } from '../migration/stage.ts';
 import { surveyDevice } from '../migration/survey/survey-device.ts';

@@ -7,27 +7,36 @@ import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type RecordLine, writeRecord } from '../ledger/records.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
-import type { SeenVersions } from './key-versions.ts';
+import type { FoundStages } from './find-stages.ts';
 import type { OpenMigration } from './progress.ts';
 
 /**
- * Leaves out the keys that still have listed files under them. `listed` is null if all keys are meant. Returns the
+ * Leaves out the keys that still have listed files under them. If `agrees` answers no, nothing is recorded. Returns the
  * number of keys without listed files that it has recorded.
  */
 export async function recordCutOver(
   { options, migration }: OpenMigration,
-  listed: ReadonlyMap<string, unknown> | null,
-  seen?: SeenVersions,
+  { listed, versions }: Pick<FoundStages, 'listed' | 'versions'>,
+  agrees?: (keys: number) => Promise<boolean>,
 ): Promise<number> {
   let total = 0;
   const ledger = await ledgerIn(options.home, options);
   for (const { device } of ledger.oldDevices) {
     if (!ledger.migrationsOf(device.serial).some(({ name }) => name === migration.migration)) continue;
-    const lines = [...ledger.keys()]
-      .filter(({ locator }) => locator.serial === device.serial && listed?.has(locatorName(locator)) !== false)
-      .flatMap((key) => lineOf(key, seen?.latestOf(key) ?? key.versions?.latest, ledger) ?? []);
+    const lines: RecordLine[] = [];
+    // The files that a run has put in place show the cut-over of their keys, so nobody is asked about those keys.
+    let stated = 0;
+    for (const key of ledger.keys()) {
+      if (key.locator.serial !== device.serial || listed?.has(locatorName(key.locator)) === false) continue;
+      const latest = versions.latestOf(key) ?? key.versions?.latest;
+      const line = lineOf(key, latest, ledger);
+      if (line === null) continue;
+      lines.push(line);
+      if (ledger.awaitsCutOver(key) || latest !== key.versions?.latest) stated += 1;
+    }
+    if (lines.length === 0 || (stated > 0 && (await agrees?.(stated)) === false)) continue;
     const head = { kind: 'cut-over', at: Date.now(), device, others: [], salt: '', isComplete: false } as const;
-    if (lines.length > 0) await writeRecord(options.home, { ...head, total: lines.length }, lines);
+    await writeRecord(options.home, { ...head, total: lines.length }, lines);
     total += lines.filter(({ successorFrom }) => successorFrom !== undefined).length;
   }
   return total;

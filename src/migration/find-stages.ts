@@ -18,12 +18,15 @@ import { STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
+import type { Task } from '../standing/tasks.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
+import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { lateCorrections } from './late-corrections.ts';
 import { listedIn } from './listed-objects.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
+import { followedBy } from './result.ts';
 import { type Explained, givenInputs, planStage, playbookOf, type Stage } from './stage.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
 import { surveyDevice } from './survey/survey-device.ts';
@@ -44,6 +47,8 @@ export interface FoundStages {
   readonly manifests: ReadonlyMap<StageName, ListedManifest>;
   /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
   readonly notes: readonly string[];
+  /** The tasks that the survey and the ledger let keyferry foresee, for all waves. */
+  readonly foreseen: readonly Task[];
 }
 
 interface ListedManifest {
@@ -107,6 +112,7 @@ export async function findKeyStages(
     versions: new SeenVersions(records, isChosen, witness?.appeared),
     isNeeded,
     manifests,
+    foreseen: foreseenTasks(survey, (key) => fateOf(work, key), { ledger, migration: await followedBy(work, ledger) }),
     notes: [
       ...cloningNotes(migration, chosen),
       ...lateCorrections(work, chosen, { ledger, serial: survey.targets[0]?.description.serial, listed }),
@@ -132,6 +138,32 @@ const needsStage = (key: SurveyedKey): boolean =>
 
 const REPLACING = ['replace', 'replace-pairs'] as const;
 
+/** Returns the name of the shipped playbook that moves or replaces the key, or undefined if none does. */
+function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey): string | undefined {
+  const { record, route, by } = key;
+  if (route === 'nothing' || record.class === 'public') return undefined;
+  if (REPLACING.some((stage) => STAGES[stage] === by)) return by;
+  if (!record.exportable) {
+    // A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old
+    // key is then a question about data.
+    const use = record.class === 'secret' ? record.attributes.sign : record.attributes.derive;
+    // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
+    const isOpen = (route === 'decide' && use === true) || (isReplaced(key) && key.to === undefined);
+    const stage = isOpen && isKind(to, 'key-generator') ? replacingStage(record) : undefined;
+    return stage && STAGES[stage];
+  }
+  if (migration.playbooks?.move !== undefined) return STAGES.move;
+  const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
+  // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
+  return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
+}
+
+function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
+  const playbook = key.record.versionOf === undefined ? playbookFor(work, key) : undefined;
+  if (playbook === undefined) return undefined;
+  return REPLACING.some((stage) => STAGES[stage] === playbook) ? 'successor' : 'copy';
+}
+
 /** Hands each group of the survey to its playbook. The escrow comes first, and then the moves by name. */
 async function keyStages(
   work: OpenMigration,
@@ -142,30 +174,12 @@ async function keyStages(
     ledger,
   }: Pick<FoundStages, 'listed'> & { readonly ledger: Ledger; readonly along: ReadonlySet<KeyRecord> },
 ): Promise<readonly Stage[]> {
-  const { migration, mover, to } = work;
-  const playbookFor = (key: SurveyedKey): string | undefined => {
-    const { record, route, by } = key;
-    if (route === 'nothing' || record.class === 'public') return undefined;
-    if (REPLACING.some((stage) => STAGES[stage] === by)) return by;
-    if (!record.exportable) {
-      // A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old
-      // key is then a question about data.
-      const use = record.class === 'secret' ? record.attributes.sign : record.attributes.derive;
-      // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
-      const isOpen = (route === 'decide' && use === true) || (isReplaced(key) && key.to === undefined);
-      const stage = isOpen && isKind(to, 'key-generator') ? replacingStage(record) : undefined;
-      return stage && STAGES[stage];
-    }
-    if (migration.playbooks?.move !== undefined) return STAGES.move;
-    const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
-    // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
-    return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
-  };
-  const groups = groupBy(keys, (key) => (along.has(key.record) ? undefined : playbookFor(key)));
+  const { migration } = work;
+  const groups = groupBy(keys, (key) => (along.has(key.record) ? undefined : playbookFor(work, key)));
   const stages: Stage[] = [];
   if (migration.escrow !== undefined) {
     // A key that has moved already gets its escrow copy now.
-    const isMoving = (key: SurveyedKey): boolean => key.route === 'nothing' || playbookFor(key) !== undefined;
+    const isMoving = (key: SurveyedKey): boolean => key.route === 'nothing' || playbookFor(work, key) !== undefined;
     const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
     const locators = moving.map(({ record }) => record.locator);
     if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));

@@ -1,11 +1,15 @@
 /** Matches the list of a migration with the keys and the other objects of the old device. */
+
 import { randomBytes } from 'node:crypto';
 import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { listedKeys } from '../plan/listed-keys.ts';
+import type { ListedObject } from '../ledger/records.ts';
+import { listedKeys, listedName } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
+import { nameOfObject } from '../standing/open-objects.ts';
 import type { OpenMigration } from './progress.ts';
 
 type LoneObject = Pick<OtherObject, 'kind' | 'id' | 'label'>;
@@ -55,3 +59,7 @@ export async function loneObjects({ caller, from, options }: OpenMigration): Pro
   );
   return (all ?? []).filter(({ owners }) => owners.length === 0);
 }
+
+/** `listed` is a result of `listedIn`, or the list of a stage. */
+export const isListed = (object: ListedObject, listed: { has(name: string): boolean } | null): boolean =>
+  listed === null || listed.has('key' in object ? locatorName(object.key.locator) : listedName(nameOfObject(object)));

@@ -6,6 +6,7 @@ import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
+import { finalSentencesOfAll } from '../plan/highlights.ts';
 import { listedName, rowFinder } from '../plan/listed-keys.ts';
 import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
 import { isInWave } from '../plan/read-key-list.ts';
@@ -123,17 +124,18 @@ export class PlanDraft {
       formsOfName(item.source.row?.values.key ?? '').some((form) => keys.has(form));
   }
 
-  /** `kept` are the stages that the migration still has. Writes the plan if `out` is set. */
+  /** `kept` are the stages that the migration still has, and `asks` the words of its tasks. Writes the plan if `out` is set. */
   async finish(
     kept: Iterable<Stage>,
+    asks: readonly string[],
     { out, force }: { readonly out?: string | undefined; readonly force?: boolean },
   ): Promise<{ readonly plan: MigrationPlan; readonly document: MigrationDocument }> {
-    const plan = await this.#sealed(kept);
+    const plan = await this.#sealed(kept, asks);
     if (out !== undefined) await writeMigrationPlan(out, plan, force === true);
     return { plan, document: planDocument(plan) };
   }
 
-  async #sealed(kept: Iterable<Stage>): Promise<MigrationPlan> {
+  async #sealed(kept: Iterable<Stage>, asks: readonly string[]): Promise<MigrationPlan> {
     const { migration, options, list } = this.#work;
     const stages = [...[...kept].flatMap((stage) => this.#stages.get(stage) ?? []), ...(await this.#sharingStages())];
     const heads = stages.map(({ plan }) => plan.head);
@@ -158,6 +160,7 @@ export class PlanDraft {
           ...(working.some(({ name }) => name === 'cut-over') ? (['cut-over'] as const) : []),
         ],
         inputs: Object.fromEntries(Object.entries(inputsOf(migration)).filter(([name]) => isUsed(name))),
+        asks,
         version: packageVersion(),
         createdAt: new Date().toISOString(),
       },
@@ -253,6 +256,7 @@ export function planDocument({ head, stages }: MigrationPlan): MigrationDocument
     simulated,
     state,
     stages: documents,
+    cannotBeUndone: finalSentencesOfAll(stages.map(({ plan }) => plan.head)),
     runs: [],
     digest,
     waitingFor: [],

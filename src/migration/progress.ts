@@ -1,4 +1,4 @@
-/** The parts that `migrate` and `retire` share: the keys of a migration, its own runs, and the result of a command. */
+/** The parts that `migrate` and `retire` share: the keys of a migration, and its own runs. */
 
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../device/adapter.ts';
@@ -9,12 +9,9 @@ import { listedName } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
-import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { readMigration, refuseTrustInput, STAGES, type StageName } from '../playbook/migration-file.ts';
 import { routesBetween } from '../playbook/shipped.ts';
-import type { MigrationDocument } from '../report/documents.ts';
-import { summaryJson } from '../report/json.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
 import { namedDevice } from '../session/devices/open-devices.ts';
@@ -196,72 +193,4 @@ async function withWaitingTime(work: Work, plan: PlanHead): Promise<Readonly<Rec
 function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>> {
   const { inputs = {} } = pinnedDocument(plan) as { readonly inputs?: Readonly<Record<string, { type?: string }>> };
   return Object.fromEntries(Object.entries(givenInputs(work)).filter(([name]) => inputs[name]?.type === 'secret'));
-}
-
-export interface MigrationResult {
-  readonly document: MigrationDocument;
-  readonly exitCode: number;
-  /** Only if `migrate` was asked for the whole plan. */
-  readonly plan?: MigrationPlan;
-}
-
-export type Parts = Partial<
-  Pick<
-    MigrationDocument,
-    | 'stages'
-    | 'withoutStage'
-    | 'waitingFor'
-    | 'unlisted'
-    | 'check'
-    | 'standing'
-    | 'waitingTimeEnds'
-    | 'digest'
-    | 'appeared'
-    | 'cutOverKeys'
-  >
-> & {
-  readonly runs?: readonly RunResult[];
-};
-
-/**
- * The first of these decides the state: a run that has failed or paused, blocked keys, and work that waits for people.
- */
-export function resultOf(
-  { migration, options, from, to, simulated, requests }: OpenMigration,
-  parts: Parts,
-): MigrationResult {
-  const {
-    stages = [],
-    runs = [],
-    check = null,
-    standing,
-    waitingTimeEnds,
-    withoutStage,
-    unlisted,
-    digest,
-    appeared,
-    cutOverKeys,
-  } = parts;
-  const stopped = runs.findLast(({ exitCode }) => exitCode !== 0);
-  const isSigning = stopped?.error?.code === 'approval-waiting';
-  const signatures = {
-    what: 'signatures',
-    text: `Run ${stopped?.run} waits for signatures. ${stopped?.error?.hint}`,
-  } as const;
-  const waitingFor = [...(isSigning ? [signatures] : []), ...(parts.waitingFor ?? [])];
-  const isBlocked = stages.some((stage) => stage.isLater !== true && stage.blocks.length + stage.summary.block > 0);
-  const [state, exitCode] = ((): readonly [MigrationDocument['state'], number] => {
-    if (stopped !== undefined && !isSigning) return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
-    if (isBlocked && !waitingFor.some(({ what }) => what === 'signatures')) return ['blocked', 3];
-    if (options.dryRun) return ['planned', 0];
-    return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
-  })();
-  const names = { migration: migration.migration, from: from.name, to: to.name, wave: options.wave ?? null, simulated };
-  const error = isSigning ? undefined : stopped?.error?.toRecord();
-  const found = { digest, appeared, withoutStage, waitingFor, unlisted, check, standing, waitingTimeEnds, error };
-  const written = requests.length === 0 ? {} : { requests };
-  return {
-    document: { ...names, state, stages, runs: runs.map(summaryJson), ...written, cutOverKeys, ...found },
-    exitCode,
-  };
 }

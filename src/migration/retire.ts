@@ -2,29 +2,40 @@ import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
-import { ENCRYPTING } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
-import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import type { MigrationDocument, StageDocument, Wait } from '../report/documents.ts';
+import { groupBy } from '../lists-by-key.ts';
+import type { Listing } from '../plan-model/key-list.ts';
+import type { StageDocument, Wait } from '../report/documents.ts';
+import { waitsOf } from '../report/open-work-json.ts';
 import type { Caller } from '../session/caller.ts';
 import { withDevicePool } from '../session/caller.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
+import type { Progress } from '../standing/next-command.ts';
+import type { Context } from '../standing/object-needs.ts';
+import { checkedObject } from '../standing/open-objects.ts';
+import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
+import { endOfWaitingTime, type RetirementStep, RetirementSteps } from '../standing/retirement.ts';
 import { isOver } from '../standing/run-record.ts';
+import { lastStatement } from '../standing/standing.ts';
+import { newTask, type Task, type TaskKind, type TaskObject } from '../standing/tasks.ts';
+import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
-import { listedIn } from './listed-objects.ts';
+import { isListed, listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
+import { chosenKeys, type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import {
-  chosenKeys,
+  conclude,
+  type Ending,
+  followedBy,
   type MigrationResult,
-  type OpenMigration,
-  openMigration,
-  resultOf,
-  resumeOwnRuns,
-} from './progress.ts';
+  type Parts,
+  planToConfirm,
+  remedied,
+} from './result.ts';
 import {
   givenInputs,
   type MigrationOptions,
@@ -34,13 +45,9 @@ import {
   runStage,
   type Stage,
   stageDocument,
-  type Work,
   withSteps,
 } from './stage.ts';
 import { statedKeys } from './statements.ts';
-import { examplesOf, isListed, trustWait } from './waits.ts';
-
-export type RetirementStep = 1 | 2 | 3;
 
 export interface RetireOptions extends MigrationOptions {
   /** Absent: the first step that some key still needs. */
@@ -48,38 +55,46 @@ export interface RetireOptions extends MigrationOptions {
   readonly skipBlocked: boolean;
   /** Leaves out the waiting time before step 3. Only for a simulated device. */
   readonly skipWait: boolean;
-  /** True if the plan lists every key. */
-  readonly items?: boolean;
 }
 
-function nextStepOf(key: KeyView, ledger: Ledger): RetirementStep {
-  if (key.uses.some((use) => ENCRYPTING.includes(use))) return 1;
-  const entry = ledger.find(key);
-  return key.uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
+export async function retire(caller: Caller, options: RetireOptions, attendant: Attendant): Promise<MigrationResult> {
+  return await conclude(await withDevicePool(caller, options, (pooled) => retireInPool(pooled, options, attendant)));
 }
 
-/** The result only informs the caller. The playbook of step 3 checks the waiting time of each key itself. */
-async function endOfWaitingTime(work: Work, keys: readonly KeyView[], ledger: Ledger): Promise<string | undefined> {
-  if (keys.length === 0) return undefined;
-  const input = (await playbookOf(work, 'retire-3')).inputs.after_days;
-  const days = Number(input && (givenInputs(work).after_days ?? input.default));
-  const since = keys.reduce((last, key) => {
-    const entry = ledger.find(key);
-    return Math.max(last, (entry && retirementOf(entry))?.at ?? 0);
-  }, 0);
-  const end = new Date(since + days * DAY_MS);
-  return Number.isNaN(end.getTime()) ? undefined : end.toISOString();
-}
-
-export const retire = (caller: Caller, options: RetireOptions, attendant: Attendant): Promise<MigrationResult> =>
-  withDevicePool(caller, options, (pooled) => retireInPool(pooled, options, attendant));
-
-async function retireInPool(
-  caller: Caller,
-  options: RetireOptions,
-  { follow, confirm }: Attendant,
-): Promise<MigrationResult> {
+async function retireInPool(caller: Caller, options: RetireOptions, { follow, confirm }: Attendant): Promise<Ending> {
   const work = await openMigration(caller, options, follow);
+  requireRetirable(work, options);
+  const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
+  const ending = (parts: Parts, tasks: readonly Task[] = [], progress: Progress = {}): Ending => ({
+    work,
+    parts: { ...parts, runs },
+    tasksIn: () => tasks,
+    progressOf: () => progress,
+  });
+  if (runs.some(({ exitCode, state }) => exitCode !== 0 || !isOver(state))) return ending({});
+
+  // The plan shares the reading of the check.
+  const since = options.dryRun ? undefined : await markClaims(options.home);
+  const { parts, tasks, waitingFor, next } = await findStep(work, options);
+  if (next === null) return ending(parts, tasks);
+  const stage = await stageOf(work, options, next);
+  if (options.dryRun) {
+    const plan = stageDocument(stage, await planStage(work, stage));
+    return ending({ ...parts, stages: [plan] }, tasks, afterPlan(plan, next.step, options));
+  }
+
+  const ask = async (plan: StageDocument): Promise<void> =>
+    await confirm?.(planToConfirm(work, { ...parts, runs, stages: [plan] }, waitingFor));
+  const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
+  const { plan, result } = await runStage(work, stage, consent, since && { ...(await readStage(work, stage)), since });
+  const open = [...tasks, ...skippedKeys(plan, next.step)];
+  if (result === null) return ending({ ...parts, stages: [plan] }, open);
+  runs.push(result);
+  // The counts and the check are from before the run, so the result leaves them out.
+  return ending({ stages: [{ ...plan, run: result.run }] }, open);
+}
+
+function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): void {
   const { from } = work;
   const refuse = (message: string, hint: string): KeyferryError =>
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
@@ -88,108 +103,136 @@ async function retireInPool(
       `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
       'If keyferry check says that the device can go, delete the keys with the tools of the device.',
     );
-  if (options.skipWait && from.driver !== 'simulated')
+  if (skipWait && from.driver !== 'simulated')
     throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');
   if (givenInputs(work).without_successor !== undefined)
     throw refuse(
       'retire takes only keys that have a copy or a successor',
       'Leave out without_successor, or use the playbooks retire-keys-… yourself.',
     );
-  const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
-  if (runs.some(({ exitCode, state }) => exitCode !== 0 || !isOver(state))) return resultOf(work, { runs });
+}
 
-  // The plan shares the reading of the check.
-  const since = options.dryRun ? undefined : await markClaims(options.home);
-  const { next, ...checked } = await findStep(work, options);
-  const found = { ...checked, runs };
-  if (next === null) return resultOf(work, found);
+interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
+  readonly step: RetirementStep;
+}
 
-  const { step, ...steering } = next;
-  const { waitingFor } = found;
+async function stageOf(work: OpenMigration, options: RetireOptions, { step, ...steering }: NextStep): Promise<Stage> {
   const name = `retire-${step}` as const;
   const written = await playbookOf(work, name);
   const playbook = options.skipWait
     ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
     : written;
-  const stage = { name, playbook, ...steering, listsKeys: options.items };
-  const planned = (plan: StageDocument): MigrationResult =>
-    resultOf({ ...work, options: { ...options, dryRun: true } }, { ...found, stages: [plan] });
-  if (options.dryRun) return planned(stageDocument(stage, await planStage(work, stage)));
-  const ask = async (plan: StageDocument): Promise<void> => await confirm?.(planned(plan).document);
-  const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
-  const { plan, result } = await runStage(work, stage, consent, since && { ...(await readStage(work, stage)), since });
-  if (result !== null) runs.push(result);
-  const [usual] = plan.skipped;
-  if (usual !== undefined) {
-    const fact = `Step ${step} is not possible yet for ${counted(plan.summary.skip, 'key')}`;
-    waitingFor.push({ what: 'step', text: `${fact}. For example, ${usual.examples[0]}: ${usual.reason}.` });
-  }
-  const stages = [{ ...plan, ...(result === null ? {} : { run: result.run }) }];
-  // The standing and the check are from before the run.
-  return resultOf(work, result === null ? { ...found, stages } : { runs, waitingFor, stages });
+  return { name, playbook, ...steering, listsKeys: options.items };
 }
 
-interface FoundStep extends Pick<MigrationDocument, 'standing' | 'waitingTimeEnds' | 'check'> {
-  readonly waitingFor: Wait[];
-  /** Null if no key is ready for the step. */
-  readonly next: ({ readonly step: RetirementStep } & Pick<Stage, 'keyList' | 'input'>) | null;
+/** If the operator has chosen a step or a wave, the plan that the operator has just read is the step to take. */
+function afterPlan({ summary, blocks }: StageDocument, step: RetirementStep, options: RetireOptions): Progress {
+  const { wave, skipWait } = options;
+  const isChosen = options.step !== undefined || wave !== undefined;
+  const canRun = summary.skip < summary.total && blocks.length + summary.block === 0;
+  return isChosen && canRun ? { shownStep: { step, wave, skipWait } } : {};
 }
+
+function skippedKeys({ skipped: [usual], summary }: StageDocument, step: RetirementStep): readonly Task[] {
+  if (usual === undefined) return [];
+  const remarks = [
+    `Step ${step} is not possible yet for ${counted(summary.skip, 'key')}.`,
+    `For example, ${usual.examples[0]}: ${usual.reason}.`,
+  ];
+  return [newTask('too-early', { count: summary.skip, remarks })];
+}
+
+interface FoundStep {
+  readonly parts: Parts;
+  /** The tasks for the keys that `retire` leaves alone. */
+  readonly tasks: readonly Task[];
+  readonly waitingFor: readonly Wait[];
+  /** Null if no key is ready for the step. */
+  readonly next: NextStep | null;
+}
+
+type CheckedKey = Extract<CheckedObject, { readonly key: KeyView }>;
 
 /** The checked objects and the ledger are local to this function, so that their memory is free for the plan. */
 async function findStep(work: OpenMigration, options: RetireOptions): Promise<FoundStep> {
-  const { migration, from } = work;
-  const names = { old: migration.from, others: [migration.to] };
+  const names = { old: work.migration.from, others: [work.migration.to] };
   const { objects, report } = await checkOldDevice(work.caller, names, work.options);
   const { serial } = report.head.device;
   const ledger = await ledgerIn(options.home, work.options);
+  const migration = await followedBy(work, ledger);
+  const { own, listed } = await ownKeys(work, objects, { serial, ledger });
+  const needed = own.filter(({ result }) => !FINDINGS[result.finding].mayGo);
+  const steps = new RetirementSteps(ledger);
+  const ready = own.filter(({ result }) => FINDINGS[result.finding].mayGo).map(({ key }) => key);
+  const byStep = groupBy(ready, (key) => steps.ofSeen(key));
+  const before = (step: RetirementStep): readonly KeyView[] => byStep.get(step) ?? [];
+
+  const standing = {
+    inUse: before(1).length,
+    decryptOnly: before(2).length,
+    switchedOff: before(3).length,
+    destroyed: [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length,
+    stillNeeded: needed.length,
+  };
+  const end = endOfWaitingTime(
+    before(3).flatMap((key) => ledger.find(key) ?? []),
+    migration.choices.daysOfStep3,
+  );
+  const waitingTimeEnds = end === undefined ? undefined : new Date(end).toISOString();
+  const parts = { standing, waitingTimeEnds, check: checkJson(report) };
+
+  const step = options.step ?? STEPS.find((each) => before(each).length > 0);
+  // A key that has missed an earlier step goes into the plan too, which then says so.
+  const isDue = (next: RetirementStep): boolean => (options.skipWait && step === 3 ? next === 3 : next <= (step ?? 0));
+  const due = ready.filter((key) => isDue(steps.ofSeen(key)));
+  const { keys, unstated, input } =
+    step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: undefined };
+  const tasks = remedied(
+    work,
+    [...tasksOfNeeded(needed, { ledger, migration }), ...lastStatement(unstated)],
+    migration,
+  );
+  const keyList = chosenKeys(
+    keys.map(({ locator }) => locator),
+    listed,
+  );
+  const next = step === undefined || due.length === 0 ? null : { step, keyList, input };
+  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next };
+}
+
+const STEPS: readonly RetirementStep[] = [1, 2, 3];
+
+/** Returns the keys that the list names, and that nobody leaves behind. */
+async function ownKeys(
+  work: OpenMigration,
+  objects: readonly CheckedObject[],
+  device: { readonly serial: string; readonly ledger: Ledger },
+): Promise<{ readonly own: readonly CheckedKey[]; readonly listed: ReadonlyMap<string, Listing> | null }> {
   const all = objects.filter((object) => 'key' in object);
+  const others = objects.flatMap((object) => ('other' in object ? object.other : []));
   const listed = await listedIn(
     work,
     all.map(({ key }) => key),
-    { serial, ledger, objects: objects.flatMap((object) => ('other' in object ? object.other : [])) },
+    { ...device, objects: others },
   );
-  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const own = all.filter(
-    (each) => isListed(each, listed) && each.result.decision === undefined && !leave?.find(each.key.locator),
-  );
-  const isReady = ({ result }: (typeof own)[number]): boolean => FINDINGS[result.finding].mayGo;
-  const ready = own.filter(isReady).map(({ key }) => ({ key, next: nextStepOf(key, ledger) }));
-  const needed = own.filter((each) => !isReady(each));
-  const before = (step: RetirementStep): number => ready.filter(({ next }) => next === step).length;
-  const destroyed = [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
-  const standing = {
-    inUse: before(1),
-    decryptOnly: before(2),
-    switchedOff: before(3),
-    destroyed,
-    stillNeeded: needed.length,
-  };
-  const waitingFor: Wait[] = [];
-  if (needed.length > 0)
-    waitingFor.push({
-      what: 'migration',
-      text: `${from.name} is still needed for ${counted(needed.length, 'key')} (${examplesOf(needed)}), which retire leaves alone. To see what is missing, run: keyferry ${needed.some(({ result }) => result.finding === 'unknown-needs') ? 'check' : 'migrate'}`,
-    });
-  if (report.lostUses !== undefined && needed.some(({ result }) => result.lost !== undefined))
-    waitingFor.push({ what: 'uses', text: report.lostUses.text });
-  const trusted = needed.filter(({ result }) => result.finding === 'open-trust');
-  if (trusted.length > 0) waitingFor.push(trustWait(work, trusted));
-  const switchedOff = ready.flatMap(({ key, next }) => (next === 3 ? key : []));
-  const waitingTimeEnds = await endOfWaitingTime(work, switchedOff, ledger);
-  const found = { standing, waitingTimeEnds, waitingFor, check: checkJson(report) };
-  const step = options.step ?? ([1, 2, 3] as const).find((each) => before(each) > 0);
-  // A key that has missed an earlier step goes into the plan too, which then says so.
-  const keys = ready.filter(
-    ({ next }) => step !== undefined && (options.skipWait && step === 3 ? next === 3 : next <= step),
-  );
-  if (step === undefined || keys.length === 0) return { ...found, next: null };
-  const due = keys.map(({ key }) => key);
-  const stated = step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: undefined };
-  if (stated.unstated.length > 0)
-    waitingFor.push({
-      what: 'data',
-      text: `Nobody has said what else is encrypted under ${counted(stated.unstated.length, 'key')} (${examplesOf(stated.unstated.map((key) => ({ key })))}), so step 3 leaves them alone. Say it in the column elsewhere of the list of keys.`,
-    });
-  const locators = stated.keys.map(({ locator }) => locator);
-  return { ...found, next: { step, keyList: chosenKeys(locators, listed), input: stated.input } };
+  const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
+  const isLeft = ({ key, result }: CheckedKey): boolean =>
+    result.decision !== undefined || Boolean(leave?.find(key.locator));
+  return { own: all.filter((each) => isListed(each, listed) && !isLeft(each)), listed };
 }
+
+/** `retire` itself waits for these tasks, because no run of `migrate` can settle them. */
+const OWN_WAITS: readonly TaskKind[] = ['way-back', 'uses', 'trust'];
+
+function tasksOfNeeded(needed: readonly CheckedKey[], context: Context): readonly Task[] {
+  if (needed.length === 0) return [];
+  const objects = needed.map((object) => checkedObject(object, context.ledger));
+  const { tasks } = openWorkOf(objects, context);
+  const notRetired = newTask('not-retired', {
+    count: objects.length,
+    objects: objects.slice(0, NAMED_OBJECTS).map(taskObject),
+  });
+  return [notRetired, ...tasks.filter(({ kind, isDue }) => isDue && OWN_WAITS.includes(kind))];
+}
+
+const taskObject = ({ name, label, hasArrived }: TaskObject): TaskObject => ({ name, label, hasArrived });

@@ -21,9 +21,9 @@ import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-mode
 import { type Plan, releaseItems } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
-import type { Wait } from '../report/documents.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
 import { expectDigest } from '../session/runs/ready-run.ts';
+import { newTask, type Task } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { UNLISTED } from './progress.ts';
@@ -213,7 +213,7 @@ export class SavedPlan {
           if (head.quorum === 0) return place;
           const standing = await standingOf({ head }, options);
           const request = coverOf(standing, place.stage);
-          if (request === undefined) return this.#signaturesWait(whyUnsigned(standing, head.quorum));
+          if (request === undefined) return this.#signaturesTask(whyUnsigned(standing, head.quorum));
           const { quorum, nonce, expiresAt, about, signatures } = request;
           return { ...place, approval: { step: approvedStep, quorum, nonce, expiresAt, about, signatures } };
         },
@@ -221,11 +221,9 @@ export class SavedPlan {
     };
   }
 
-  #signaturesWait(why: string): Wait {
-    return {
-      what: 'signatures',
-      text: `${why} To write the files to sign, run: keyferry approval-request ${quoted(this.#path)}`,
-    };
+  #signaturesTask(why: string): Task {
+    const way = `To write the files to sign, run: keyferry approval-request ${quoted(this.#path)}`;
+    return newTask('signatures', { remarks: [why, way] });
   }
 }
 

@@ -19,13 +19,14 @@ import { actionsOf } from '../playbook/actions.ts';
 import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Json, Playbook } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
-import type { StageDocument, Wait } from '../report/documents.ts';
+import type { StageDocument } from '../report/documents.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { editedCopies, readPlaybook } from '../session/project/named-playbook.ts';
 import { adaptersNamed } from '../session/project/read-devices.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../session/runs/ready-run.ts';
 import { type Follow, start } from '../session/runs/start-run.ts';
+import type { Task } from '../standing/tasks.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import type { EscrowGaps } from './escrow-gaps.ts';
 
@@ -37,6 +38,8 @@ export interface MigrationOptions extends SessionOptions {
   readonly plan?: string | undefined;
   readonly dryRun: boolean;
   readonly concurrency?: number | undefined;
+  /** True if the document of each stage lists every item. */
+  readonly items?: boolean;
 }
 
 /** Everything that the stages of one command share. */
@@ -72,7 +75,7 @@ interface Pinned {
   /** True if the plan has promised items that need the result of an earlier stage. */
   readonly isWaiting: boolean;
   /** Returns what the journal of a new run records about the plan, or says which signatures are missing. */
-  permission(): Promise<NonNullable<PlanHead['migrationPlan']> | Wait>;
+  permission(): Promise<NonNullable<PlanHead['migrationPlan']> | Task>;
 }
 
 interface StagePlaybook extends Playbook {
@@ -212,7 +215,7 @@ export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierP
   return { plan, inventory: bound.inventory };
 }
 
-export interface Consent {
+export interface StageConsent {
   readonly allowPlaintext: boolean;
   readonly skipBlocked: boolean;
   /** True if a run starts although no item moves, so that the ledger learns which rows have left the manifest. */
@@ -228,9 +231,9 @@ export interface Consent {
 export function runStage(
   work: Work,
   stage: Stage,
-  consent: Consent,
+  consent: StageConsent,
   earlier?: EarlierPlan,
-): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null; readonly wait?: Wait }> {
+): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null; readonly signatures?: Task }> {
   const options = optionsFor(work, stage);
   return withNewPlan(
     work.caller,
@@ -241,7 +244,8 @@ export function runStage(
       const plan = stageDocument(stage, ready.plan);
       if (!canStart(plan, consent)) return { plan, result: null };
       const migrationPlan = await stage.pinned?.permission();
-      if (migrationPlan !== undefined && 'what' in migrationPlan) return { plan, result: null, wait: migrationPlan };
+      if (migrationPlan !== undefined && 'kind' in migrationPlan)
+        return { plan, result: null, signatures: migrationPlan };
       const confirm = async (): Promise<void> => await consent.confirm?.(plan);
       const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
       return {
@@ -264,14 +268,18 @@ export function releaseKeys({ playbook, keyList }: Stage): void {
   if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList) releaseField(keyList, 'found');
 }
 
+export const canStart = (plan: StageDocument, consent: StageConsent): boolean =>
+  (hasWork(plan) || consent.isRereading === true) &&
+  plan.blocks.length === 0 &&
+  (plan.summary.block === 0 || consent.skipBlocked) &&
+  (!plan.exposesPlaintext || consent.allowPlaintext || plan.summary.move === 0);
+
 /**
- * A key that only signs has no use left for step 2. A run must still record that step, which starts the waiting time.
+ * A key may have no use left for a step of its retirement, for example if it only signs. A run must still record the
+ * step, because the next step and the waiting time depend on that record.
  */
-export const canStart = ({ stage, summary, blocks, exposesPlaintext }: StageDocument, consent: Consent): boolean =>
-  (summary.move > 0 || (stage === 'retire-2' && summary.duplicate > 0) || consent.isRereading === true) &&
-  blocks.length === 0 &&
-  (summary.block === 0 || consent.skipBlocked) &&
-  (!exposesPlaintext || consent.allowPlaintext || summary.move === 0);
+const hasWork = ({ stage, summary }: StageDocument): boolean =>
+  summary.move > 0 || ((stage === 'retire-1' || stage === 'retire-2') && summary.duplicate > 0);
 
 const MAX_REASONS = 8;
 const EXAMPLES = 3;
@@ -336,8 +344,8 @@ export function stageDocument(
   };
 }
 
-function keyLine({ source, action, reason }: PlanItem): NonNullable<StageDocument['keys']> {
-  if (source.kind !== 'key') return [];
+function keyLine({ label, source, action, reason }: PlanItem): NonNullable<StageDocument['keys']> {
+  if (source.kind !== 'key') return [{ label, id: '', type: 'file', action, reason }];
   const { record } = source;
   return [
     {

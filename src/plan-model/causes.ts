@@ -90,3 +90,20 @@ export const isAboutHalves = (warning: string): boolean =>
   /^the playbook leaves out [^;]*; (it is the public key of a selected pair|all of them (are public keys|is the public key) of selected pairs)$/.test(
     warning,
   );
+
+/** True if a plan blocks a key pair because nothing says whom its CSR is for. The second wording is that of 0.3. */
+export const lacksSubject = (reason: string): boolean =>
+  /so its CSR needs a subject|so the playbook must set the subject of the CSR/.test(reason);
+
+/** Returns the usages to choose from, if a plan blocks a key because AWS KMS allows only one. */
+export const usagesToChoose = (reason: string): readonly string[] | undefined =>
+  /a KMS key has one usage: say with usage: whether it is for (\w+(?: or \w+)*)/.exec(reason)?.[1]?.split(' or ');
+
+/** True if a check has found a statement about trust whose name fits several keys. */
+export const isAmbiguousTrust = (reason: string): boolean => reason.includes('about trust fits several keys');
+
+/** Returns when a copy expires according to the reason of a check, in milliseconds since the epoch. */
+export function expiryIn(reason: string): number | undefined {
+  const [, end] = /expires (?:there )?at (\d[\d:.T-]+Z)/.exec(reason) ?? [];
+  return end === undefined ? undefined : Date.parse(end);
+}

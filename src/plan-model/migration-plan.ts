@@ -32,6 +32,8 @@ export interface MigrationPlanHead {
   readonly consents: readonly ('allow-plaintext' | 'cut-over')[];
   /** The inputs in the file of the migration that a stage uses, as text. */
   readonly inputs: Readonly<Record<string, string>>;
+  /** What the migration will ask for, in its order. Absent in plans of releases before 0.4.0. */
+  readonly asks?: readonly string[] | undefined;
   readonly bodyHash: string;
   readonly version: string;
   readonly createdAt: string;

@@ -14,7 +14,7 @@ import { differenceSentences } from './differences.ts';
 const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>
   object === 'key' && attribute === 'extractable' && from === 'true';
 
-const isLostUse = ({ object, attribute, from }: CountedDifference): boolean =>
+export const isLostUse = ({ object, attribute, from }: CountedDifference): boolean =>
   object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
 
 const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
@@ -41,6 +41,32 @@ export function finalSentences(head: PlanHead): readonly string[] {
       .filter(isOwnFormat)
       .map(({ count, reason }) => `${copiesOf(count)} will have another format of ciphertext. ${reason}.`),
   ];
+}
+
+/** Like `finalSentences`, for the stages of a migration. A sentence that several stages share counts all their keys. */
+export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string[] {
+  const working = heads.filter(({ summary }) => summary.move > 0);
+  const alike = groupBy(
+    working,
+    (head) => `${workOf(head).kind}/${head.inputs.extractable}/${fillsExistingKeys(head)}`,
+  );
+  return [...alike.values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return [];
+    return finalSentences({
+      ...first,
+      differences: summed([first, ...others].flatMap((head) => head.differences ?? [])),
+    });
+  });
+}
+
+function summed(differences: readonly CountedDifference[]): readonly CountedDifference[] {
+  const alike = groupBy(
+    differences,
+    ({ object, attribute, from, reason }) => `${object}/${attribute}/${from}/${reason}`,
+  );
+  return [...alike.values()].flatMap((group) =>
+    group.slice(0, 1).map((first) => ({ ...first, count: group.reduce((sum, { count }) => sum + count, 0) })),
+  );
 }
 
 /** Leaves out the differences that `finalSentences` has, and those that every import has. */

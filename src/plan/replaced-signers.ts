@@ -31,19 +31,32 @@ const CONSEQUENCES: Readonly<Record<SignerKind, readonly [has: string, follows: 
 
 export const nameOfKey = (key: KeyRecord): string => shownLabel(key) || `id ${key.id}`;
 
-/** `replaced` are the keys of `source` that will get successors. Returns full sentences. */
-export async function signerSentences(
+/** A signing key that will get a successor. */
+export interface ReplacedSigner {
+  readonly key: KeyRecord;
+  readonly kind: SignerKind;
+  /** Its name, with the end of its CRLs if it belongs to a CA. */
+  readonly name: string;
+}
+
+/** `replaced` are the keys of `source` that will get successors. Returns those that sign. */
+export async function signersAmong(
   source: BoundDevice,
   replaced: readonly KeyRecord[],
   mayUseKeys = true,
-): Promise<readonly string[]> {
+): Promise<readonly ReplacedSigner[]> {
   const keys = replaced.filter((key) => key.class === 'private' && key.attributes.sign === true);
-  if (keys.length === 0) return [];
   const index = new DeviceIndex(source);
-  const signers = await inParallel(keys, keysAtOnce([source]), async (key) => {
+  return await inParallel(keys, keysAtOnce([source]), async (key) => {
     const roles = await index.rolesOf(key.locator, mayUseKeys).catch(unreadable);
-    return { kind: signerKind(roles), name: nameWithEnd(key, roles) };
+    return { key, kind: signerKind(roles), name: nameWithEnd(key, roles) };
   });
+}
+
+/** Returns full sentences. */
+export function signerSentences(source: BoundDevice, signers: readonly ReplacedSigner[]): readonly string[] {
+  if (signers.length === 0) return [];
+  const keys = signers.map(({ key }) => key);
   const byKind = groupBy(signers, ({ kind }): string => kind);
   const sentences = [
     'An application that finds its signing key by name signs with the successor as soon as it is pointed at the new device. Update the verifiers first.',
@@ -89,7 +102,7 @@ export async function trustWarnings(items: readonly PlanItem[], planning: Planni
   const warnings: string[] = [];
   if (source !== undefined && each.some(({ spec }) => spec.establishes === 'successor')) {
     const replaced = recordsOf(items.filter(({ action }) => action === 'move'));
-    warnings.push(...(await signerSentences(source, replaced, planning.fingerprint)));
+    warnings.push(...signerSentences(source, await signersAmong(source, replaced, planning.fingerprint)));
   }
   const open = recordsOf(items.filter(({ isTrustOpen }) => isTrustOpen)).map(nameOfKey);
   if (open.length > 0)

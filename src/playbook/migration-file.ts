@@ -7,7 +7,16 @@ import { type ArgsOf, object, optional, path, required } from '../schema/shape.t
 import { decodeText, readSource } from '../storage/text.ts';
 import { checkShape } from './check-shape.ts';
 import { SHIPPED, type ShippedName } from './shipped.ts';
-import { entryOf, expandPath, fieldOf, Problems, type SourceNode, summarise, textOf } from './source-tree.ts';
+import {
+  entryOf,
+  expandPath,
+  fieldOf,
+  type MapEntry,
+  Problems,
+  type SourceNode,
+  summarise,
+  textOf,
+} from './source-tree.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
 
@@ -119,7 +128,7 @@ export function readMigration(file: string): Migration {
     });
   const problems = new Problems();
   const text = decodeText(readSource(file), file, problems);
-  const root = text === undefined ? undefined : parseYaml(text, { file }, problems);
+  const root = withoutEmptySections(text === undefined ? undefined : parseYaml(text, { file }, problems));
   const inFolder = (name: string): string => expandPath(name, dirname(resolve(file)));
   const values =
     root && (checkShape(root, MIGRATION, { problems, path: inFolder }) as ArgsOf<typeof MIGRATION> | undefined);
@@ -136,6 +145,14 @@ export function readMigration(file: string): Migration {
     return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file };
   const diagnostics = problems.list();
   throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
+}
+
+/** A section is empty while all its lines are commented out. */
+function withoutEmptySections(root: SourceNode | undefined): SourceNode | undefined {
+  if (root?.kind !== 'map') return root;
+  const isEmpty = ({ key, value }: MapEntry): boolean =>
+    (key === 'inputs' || key === 'trust') && value.kind === 'scalar' && value.value === null;
+  return { ...root, entries: root.entries.filter((entry) => !isEmpty(entry)) };
 }
 
 /** Returns the field `trust` for these keys. keyferry refuses its placeholders. */

@@ -5,6 +5,7 @@
 
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type { Trial } from '../keys/trial.ts';
+import type { MigrationEdit } from '../playbook/migration-edit.ts';
 
 /** The output of `keyferry plan --json`. */
 export interface PlanDocument {
@@ -261,8 +262,33 @@ export interface SurveyDocument {
   })[];
 }
 
+/** Something that is left to do in a migration. */
+export interface OpenTask {
+  /** The kind of the task, such as `certificates` or `trust`. A later release may add others. */
+  readonly what: string;
+  /** `keyferry` means that the next command does the task. */
+  readonly who: 'keyferry' | 'operator' | 'owners' | 'certificate-authority' | 'approvers';
+  /** False if earlier tasks or runs must come first. */
+  readonly isDue: boolean;
+  /** The number of objects. */
+  readonly count: number;
+  /** The labels of the first 20 objects. */
+  readonly objects: readonly string[];
+  readonly text: string;
+  /** The command that settles the task, or that follows the edit. Null if there is none now. */
+  readonly command: string | null;
+}
+
+/** The fields that say what is left to do in a migration. */
+export interface OpenWorkDocument {
+  /** In the order in which people can do the tasks. */
+  readonly openWork?: readonly OpenTask[] | undefined;
+  /** The lines for `migration.yaml` that these tasks need. Absent if they need none. */
+  readonly edit?: MigrationEdit | undefined;
+}
+
 /** The output of `keyferry migrate --json` and `keyferry retire --json`. */
-export interface MigrationDocument {
+export interface MigrationDocument extends OpenWorkDocument {
   readonly migration: string;
   readonly from: string;
   readonly to: string;
@@ -272,6 +298,8 @@ export interface MigrationDocument {
   /** `done` is about this command and the keys of its list or wave. `check` is about the whole old device. */
   readonly state: 'planned' | 'done' | 'waiting' | 'blocked' | 'paused' | 'failed';
   readonly stages: readonly StageDocument[];
+  /** Only in a plan of `migrate`: the sentences of all stages about what cannot be undone, with their counts added up. */
+  readonly cannotBeUndone?: readonly string[] | undefined;
   /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
   readonly withoutStage?: StageDocument['blocked'] | undefined;
   /** Only if the command has written or run a plan file: its digest. */
@@ -298,6 +326,8 @@ export interface MigrationDocument {
    * key is switched off, or if the playbook of step 3 has no input `after_days`.
    */
   readonly waitingTimeEnds?: string | undefined;
+  /** The command that comes next, or null if nothing is left. Absent in a plan that waits for its confirmation. */
+  readonly next?: string | null | undefined;
   /** Only in the states `paused` and `failed`: why the run has stopped, if one error has stopped it. */
   readonly error?: ErrorRecord | undefined;
 }
@@ -340,7 +370,7 @@ export interface StageDocument {
     readonly examples: readonly string[];
   }[];
   readonly skipped: StageDocument['blocked'];
-  /** Only with `retire --items`: every key of the plan. The step changes the keys whose `action` is `move`. */
+  /** Only with `--items`: every item of the plan. The stage processes the items whose `action` is `move`. */
   readonly keys?: readonly (Pick<PlannedItem, 'label' | 'action' | 'reason'> &
     Readonly<Record<'id' | 'type', string>>)[];
   /** True if the stage needs the result of an earlier one. Only its total is known then. */

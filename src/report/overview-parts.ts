@@ -1,9 +1,8 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
 
 import { locatorDigest, locatorName } from '../keys/key-record.ts';
-import { isOff } from '../ledger/entry.ts';
 import { readReason } from '../plan-model/causes.ts';
-import { type Overview, PLACES } from '../standing/overview.ts';
+import { type Overview, PLACES, placeWords } from '../standing/overview.ts';
 import { outcomeOf, type Place, type PlacedKey } from '../standing/places.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
@@ -24,12 +23,15 @@ export interface PlaceRow {
   readonly kind: string;
   readonly id: string;
   readonly place: Place;
+  /** The name of the place for people. */
+  readonly words: string;
   readonly reason: string | null;
   /** The newest run that has processed it. */
   readonly run: string | null;
 }
 
-function keyRow({ entry, place }: PlacedKey): PlaceRow {
+function keyRow(key: PlacedKey): PlaceRow {
+  const { entry, place } = key;
   const { label, kind, locator, decision, objection } = entry;
   const outcome = outcomeOf(entry);
   const reason =
@@ -40,6 +42,7 @@ function keyRow({ entry, place }: PlacedKey): PlaceRow {
     kind,
     id: locator.id,
     place,
+    words: placeWords(key),
     reason,
     run: outcome?.by.run ?? null,
   };
@@ -49,7 +52,16 @@ function* objectRows({ places }: Overview): Iterable<PlaceRow> {
   for (const { entry, place } of places.objects) {
     const { object, decision } = entry;
     const reason = decision === undefined ? null : `${decision.by}: ${decision.reason}`;
-    yield { key: null, label: object.name, kind: object.kind, id: object.id, place, reason, run: null };
+    yield {
+      key: null,
+      label: object.name,
+      kind: object.kind,
+      id: object.id,
+      place,
+      words: PLACES[place].name,
+      reason,
+      run: null,
+    };
   }
 }
 
@@ -59,8 +71,9 @@ export function* placeRows(overview: Overview): Iterable<PlaceRow> {
 }
 
 /** The place of a retired key says neither that it has a successor, nor which step it has reached. */
-function placeName({ place, arrival, entry }: PlacedKey): string {
-  const name = place === 'retired' && !isOff(entry.decryption) ? 'stopped encrypting' : PLACES[place].name;
+function placeName(key: PlacedKey): string {
+  const { place, arrival } = key;
+  const name = placeWords(key);
   return arrival === 'replaced' && (place === 'retired' || place === 'destroyed') ? `replaced, old key ${name}` : name;
 }
 
@@ -85,7 +98,7 @@ export function overviewJson(
   overview: Overview,
   options: { readonly items: boolean; readonly carried: string },
 ): object {
-  const { total, counts, sentence, knowledge, concerns, next, runs } = overview;
+  const { total, counts, sentence, knowledge, concerns, next, runs, waitingTimeEnds } = overview;
   const full = (command: string | null): string | null =>
     command === null ? null : `keyferry ${command}${options.carried}`;
   const rows = options.items ? [...placeRows(overview)] : [];
@@ -97,6 +110,7 @@ export function overviewJson(
     sentence,
     knowledge,
     attention: concerns.map(({ text, keys: labels, command }) => ({ text, keys: labels, command: full(command) })),
+    waitingTimeEnds: waitingTimeEnds === undefined ? undefined : new Date(waitingTimeEnds).toISOString(),
     next: full(next),
     ...(options.items ? { items } : {}),
   };

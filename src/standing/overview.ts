@@ -4,13 +4,17 @@
  */
 import { count, dayOf, keys, time } from '../encoding/quantities.ts';
 import { isOff } from '../ledger/entry.ts';
-import { DAY_MS, retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
+import { findMigration } from './followed-migration.ts';
+import type { KnownRuns } from './known-runs.ts';
 import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
-import { nextStep } from './next-step.ts';
-import { type Place, type Places, placesIn } from './places.ts';
-import type { RunRecord } from './run-record.ts';
+import { nextOfPlaybooks } from './next-command.ts';
+import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
+import { endOfWaitingTime } from './retirement.ts';
+import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
 
 /** The words for people and the colour of the bar, for each place. */
@@ -32,37 +36,11 @@ export const PLACES: Readonly<Record<Place, { readonly name: string; readonly st
   needsAttention: { name: 'failed or missing', style: 'failed' },
 };
 
-/**
- * now: before everything else. compared: as soon as somebody has compared the copies. last: if nothing else is left,
- * because people may have decided this on purpose. never: only people know when its time has come.
- */
-export type Turn = 'now' | 'compared' | 'last' | 'never';
+/** The place `retired` has the keys of two steps. Only step 2 switches a key off. */
+export const STOPPED_ENCRYPTING = 'stopped encrypting';
 
-/** Something that people have to do before the migration is complete. */
-export interface Concern {
-  /** Full sentences. */
-  readonly text: string;
-  /** The labels of the keys, or the names of other objects. */
-  readonly keys: readonly string[];
-  /** The arguments of `keyferry` that help, or null. */
-  readonly command: string | null;
-  /** Says when the command can become the next step of the whole migration. */
-  readonly turn: Turn;
-  /** The run that is not finished, if this is the concern. */
-  readonly run?: string;
-}
-
-/** The next command of a migration that has a file. standing/next-command.ts decides it. */
-export interface NextCommand {
-  /** The arguments of `keyferry`. Null if the evidence is signed, and nothing is left. */
-  readonly command: string | null;
-  /** Sentences that say when the command is due, or what it needs. */
-  readonly before?: readonly string[];
-  /** Short forms of the waits of `migrate`, for the screens of other commands. */
-  readonly acts?: readonly string[];
-  /** The path of the migration's file. */
-  readonly file: string;
-}
+export const placeWords = ({ place, entry }: PlacedKey): string =>
+  place === 'retired' && !isOff(entry.decryption) ? STOPPED_ENCRYPTING : PLACES[place].name;
 
 export interface Overview {
   /** The number of objects on the old devices, with those that runs have destroyed. */
@@ -76,8 +54,10 @@ export interface Overview {
   readonly concerns: readonly Concern[];
   /** The arguments of `keyferry` for the next step, or null if nothing is left that keyferry can do now. */
   readonly next: string | null;
-  /** Set if `next` comes from the file of a migration. */
-  readonly migration?: NextCommand | undefined;
+  /** Undefined if the state directory has no migration, so that `next` is a single playbook. */
+  readonly standing: Standing | undefined;
+  /** When the last key that is switched off may be destroyed, in milliseconds since the epoch. */
+  readonly waitingTimeEnds: number | undefined;
   readonly places: Places;
   /** The number of runs that this overview knows. */
   readonly runs: number;
@@ -86,28 +66,20 @@ export interface Overview {
   readonly simulated: readonly string[];
 }
 
-export interface KnownRuns {
-  readonly ledger: Ledger;
-  /** Oldest first. */
-  readonly records: readonly RunRecord[];
-  /** Messages about runs and records that cannot be read. */
-  readonly unreadable: readonly string[];
-  /** A list of files that lies in the operator's folder, and that no run has read yet. */
-  readonly manifest?: string | undefined;
-  /** Maps the unfinished runs of migrations to their wave, if all their keys have the same one. */
-  readonly wavesOfRuns?: ReadonlyMap<string, string>;
-  /** Absent: the overview suggests single playbooks. */
-  readonly next?: NextCommand | undefined;
-}
-
-export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledger)): Overview {
+export function overviewOf(runs: KnownRuns): Overview {
+  const places = placesIn(runs.ledger);
+  const migration = findMigration(runs.ledger, {});
+  const standing = migration && standingOf(runs, migration, { places, namesAll: true });
   const counts = Object.fromEntries(Object.keys(PLACES).map((name) => [name, 0])) as Record<Place, number>;
   for (const placed of [places.keys, places.objects]) for (const { place } of placed) counts[place] += 1;
   for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
-  const concerns = concernsOf(runs, places);
-  const days =
-    runs.ledger.migrations.find(({ file }) => file === runs.next?.file)?.choices?.waitingDays ?? WAITING_DAYS;
+  const concerns = concernsOf(runs, places, standing);
+  const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
+  const waitingTimeEnds = endOfWaitingTime(
+    places.keys.map(({ entry }) => entry),
+    days,
+  );
   const simulated = [
     ...runs.records.flatMap(({ devices }) =>
       devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
@@ -120,12 +92,13 @@ export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledge
     milestones: milestonesOf(places, runs.ledger),
     assurances: assurancesOf(places, runs.ledger),
     sentence:
-      [...keySentences(places, total, counts, days), ...fileSentences(runs.ledger)].join(' ') ||
+      [...keySentences({ places, total, counts, waitingTimeEnds }, days), ...fileSentences(runs.ledger)].join(' ') ||
       'No run has moved a key yet.',
     knowledge: knowledgeOf(runs.ledger),
     concerns,
-    next: runs.next === undefined ? nextStep(runs, places, concerns) : runs.next.command,
-    migration: runs.next,
+    next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,
+    standing,
+    waitingTimeEnds,
     places,
     runs: runs.records.length,
     newestRun: runs.records.at(-1)?.run,
@@ -133,15 +106,19 @@ export function overviewOf(runs: KnownRuns, places: Places = placesIn(runs.ledge
   };
 }
 
-function keySentences(places: Places, total: number, counts: Overview['counts'], days: number): readonly string[] {
+function keySentences(
+  { places, total, counts, waitingTimeEnds }: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds'>,
+  days: number | undefined,
+): readonly string[] {
   if (total === 0) return [];
   const good = places.keys.filter(({ place }) => place !== 'needsAttention');
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
   const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
   const halfRetired = existing.filter(({ encryption, decryption }) => isOff(encryption) && !isOff(decryption)).length;
-  const unused = existing.flatMap((entry) => retirementOf(entry)?.at ?? []);
-  const day = dayOf(unused.reduce((last, at) => Math.max(last, at), 0) + days * DAY_MS);
+  const unused = existing.filter((entry) => retirementOf(entry) !== undefined);
+  const waiting = (whose: string): string =>
+    waitingTimeEnds === undefined ? '' : `, and ${whose} ${days} days of waiting end on ${dayOf(waitingTimeEnds)}`;
   const sentence = (many: number, one: string, several: string): readonly string[] =>
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
@@ -161,8 +138,8 @@ function keySentences(places: Places, total: number, counts: Overview['counts'],
     ),
     ...sentence(
       unused.length,
-      `# old key is unused (step 2 of 3), and its ${days} days of waiting end on ${day}.`,
-      `# old keys are unused (step 2 of 3), and their ${days} days of waiting end on ${day}.`,
+      `# old key is unused (step 2 of 3)${waiting('its')}.`,
+      `# old keys are unused (step 2 of 3)${waiting('their')}.`,
     ),
     ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
   ];

@@ -2,8 +2,10 @@
  * Gives every object of the old devices exactly one place, from the facts of the ledger. All screens and pages count
  * these places, so they have one total.
  */
+
 import { isPublicObject } from '../device/adapter.ts';
 import { isOff, type KeyEntry, type ObjectEntry, type Outcome } from '../ledger/entry.ts';
+import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';
 
@@ -113,6 +115,12 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
 const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
   entry.hasOtherFormat === true && entry.decision === undefined && ledger.statementOf(entry) === null;
 
+/** A key that lacks only its exportable second copy has arrived, and has neither failed nor gone missing. */
+function isFaulty({ objection }: KeyEntry): boolean {
+  const wait = objection && FINDINGS[objection.finding].wait;
+  return objection !== undefined && wait !== 'service' && wait !== 'escrow';
+}
+
 function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {
   const outcome = outcomeOf(entry);
   const isLost = arrival === null && entry.arrivals.some(({ state }) => state === 'lost');
@@ -122,7 +130,7 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   // Open problems come first, so that a key with such a problem is never shown as "retired".
   if (arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing) return 'uncertified';
   if (ledger.openDataOf(entry) !== null) return 'openData';
-  if (arrival !== null && entry.objection !== undefined) return 'needsAttention';
+  if (arrival !== null && isFaulty(entry)) return 'needsAttention';
   if (arrival === 'moved' && lacksFormatStatement(entry, ledger)) return 'otherFormat';
   if (ledger.awaitsTrust(entry)) return 'openTrust';
   if (isOff(entry.encryption) || isOff(entry.decryption)) return 'retired';

@@ -1,4 +1,5 @@
 /** The command `approve`: hands in the signature of an approver, for a run or for the plan of a migration. */
+
 import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { signPlan } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
@@ -7,11 +8,12 @@ import { workOf } from '../../plan-model/work.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { planToSign } from '../../session/project/plan-to-sign.ts';
 import { approveRun, submissionOf } from '../../session/runs/approve-run.ts';
+import { nextArguments } from '../../standing/standing.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { ApprovalView } from '../views/approval-view.ts';
-import { findNext, nextArguments } from '../views/next-view.ts';
+import { findStanding } from '../views/next-view.ts';
 
 export interface ApproveOptions {
   readonly as: string;
@@ -43,7 +45,7 @@ export async function approve(
 /** `retire` continues its own run, and then checks the devices. */
 async function continuation(run: string, plan: PlanHead, options: CommonOptions): Promise<string> {
   const isOfRetire = plan.migration !== undefined && workOf(plan).kind === 'destroy' && !options.json;
-  const next = isOfRetire ? await findNext(options, { name: migrationOf(plan) }) : undefined;
-  const command = next && nextArguments(next, options);
+  const standing = isOfRetire ? await findStanding(options, { name: migrationOf(plan) }) : undefined;
+  const command = standing && nextArguments(standing, options.folder);
   return command?.startsWith('retire --step 3') ? command : `resume ${run}`;
 }

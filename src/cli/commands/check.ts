@@ -13,7 +13,7 @@ import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showCheck } from '../views/check-view.ts';
-import { findNext, showNext } from '../views/next-view.ts';
+import { findStanding, showStanding } from '../views/next-view.ts';
 
 export interface CheckOptions {
   readonly leave?: string;
@@ -40,10 +40,10 @@ export async function check(
   const migration = isNamed ? readMigration(options.migration) : null;
   const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
   const screen = createScreen(shell.io);
-  const canGo = await checkAndShow(shell, screen, { names, migration }, options);
   const own = migration ?? usualMigration(options);
-  if (!options.json && own?.from === names.old && names.others.includes(own.to))
-    await showNext(screen, await findNext(options), options);
+  const isOfMigration = own?.from === names.old && names.others.includes(own.to);
+  const canGo = await checkAndShow(shell, screen, { names, migration }, { ...options, isOfMigration });
+  if (isOfMigration && !options.json) await showStanding(screen, await findStanding(options), options);
   return canGo ? 0 : 5;
 }
 
@@ -57,7 +57,7 @@ async function checkAndShow(
   shell: Shell,
   screen: Screen,
   { names, migration }: Subject,
-  options: CommonOptions & CheckOptions,
+  options: CommonOptions & CheckOptions & { readonly isOfMigration: boolean },
 ): Promise<boolean> {
   const { writeLeave } = options;
   const { report, objects, unusedRows, explained } = await checkOldDevice(shell, names, {

@@ -1,13 +1,16 @@
 /** The command `migrate` shows one short plan, asks once, and says what the migration waits for. */
+
+import { quantity } from '../../encoding/quantities.ts';
 import { type Attendant, type MigrateOptions, migrate as migrateKeys } from '../../migration/migrate.ts';
-import type { MigrationResult } from '../../migration/progress.ts';
+import type { MigrationResult } from '../../migration/result.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
+import { withCarried } from '../../report/open-work-json.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { confirm } from '../terminal/prompt.ts';
+import { agrees, canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { followingStage, requireNoSignal } from '../views/follow-run.ts';
 import { type MigrationViewOptions, showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
-import { showNextAfter } from '../views/next-view.ts';
+import { showNext } from '../views/next-view.ts';
 
 export type Options = CommonOptions & MigrationViewOptions & { readonly yes: boolean };
 
@@ -30,11 +33,20 @@ export async function attended(
       isPlanShown = true;
       if (!options.yes) await confirm(shell.io, question(plan));
     },
+    async confirmCutOver(keys) {
+      if (options.yes || !canAsk(shell.io)) return true;
+      const statement = `your applications no longer use ${quantity(keys, 'replaced key')}`;
+      return await agrees(shell.io, `The evidence will say that ${statement}. Is that true?`, false);
+    },
   });
   const { document } = result;
-  if (options.json) await screen.json(document);
-  else if ('dryRun' in options && options.dryRun === true) await showMigrationPlan(screen, document, options);
+  if (options.json) {
+    await screen.json(withCarried(document, options.carried));
+    return result;
+  }
+  if ('dryRun' in options && options.dryRun === true) await showMigrationPlan(screen, document, options);
   else await showMigrationResult(screen, document, isPlanShown);
+  await showNext(screen, result.standing, options);
   return result;
 }
 
@@ -44,14 +56,14 @@ export async function migrate(
   given: Options & MigrateOptions & { readonly html?: string },
 ): Promise<number> {
   const options = { ...given, plan };
-  if (options.out !== undefined || options.html !== undefined)
+  const listsObjects = options.dryRun && options.items === true && plan === undefined;
+  if (options.out !== undefined || options.html !== undefined || listsObjects)
     return await (await import('./migration-plan.ts')).planMigration(shell, options);
-  const { document, exitCode } = await attended(
+  const { exitCode } = await attended(
     shell,
     options,
     () => 'Go ahead?',
     (attendant) => migrateKeys(shell, options, attendant),
   );
-  if (!options.json) await showNextAfter(createScreen(shell.io), document, options);
   return exitCode;
 }

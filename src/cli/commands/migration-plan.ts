@@ -2,20 +2,20 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
 import { planDocument } from '../../migration/plan-draft.ts';
-import type { MigrationResult } from '../../migration/progress.ts';
 import { readMigrationPlan } from '../../plan/migration-plan-file.ts';
-import { type MigrationPlan, runOfPlan } from '../../plan-model/migration-plan.ts';
+import type { MigrationPlan } from '../../plan-model/migration-plan.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
 import { objectLines } from '../../report/migration-plan-lines.ts';
 import { migrationPlanPage } from '../../report/migration-plan-page.ts';
+import { withCarried } from '../../report/open-work-json.ts';
 import { PAGE_START } from '../../report/page.ts';
-import { type CommonOptions, quoted, type Shell } from '../shell.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN } from '../views/item-table.ts';
 import { showMigrationPlan } from '../views/migration-view.ts';
-import { showNextAfter } from '../views/next-view.ts';
+import { showNext } from '../views/next-view.ts';
 import type { PlanOptions } from './plan.ts';
 import { writeReport } from './report.ts';
 
@@ -25,33 +25,17 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
   // With a format, `out` names the page.
   const out = options.format === undefined ? options.out : undefined;
   const screen = createScreen(shell.io);
-  const { document, exitCode, head } = await planAndShow(shell, screen, out, options);
-  if (options.json || options.format !== undefined) return exitCode;
-  if (out === undefined) {
-    if (options.html !== undefined)
-      await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
-    await showNextAfter(screen, document, { ...options, dryRun: true });
-    return exitCode;
-  }
-  await screen.note(`Plan written to ${out}`);
-  if (head.quorum > 0) await screen.next(`approval-request ${quoted(out)}`, 'ask for the signatures');
-  else await screen.next(runOfPlan(out, head));
-  return exitCode;
-}
-
-/** The plan is local to this function, so that its memory is free for the ledger afterwards. */
-async function planAndShow(
-  shell: Shell,
-  screen: Screen,
-  out: string | undefined,
-  options: ShowOptions & MigrateOptions,
-): Promise<Omit<MigrationResult, 'plan'> & Pick<MigrationPlan, 'head'>> {
   const attendant = { follow: followingStage(shell, options) };
-  const { document, exitCode, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
+  const { document, exitCode, standing, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
   if (plan === undefined) throw new Error('migrate has made no plan');
   // Only a plan in a file can be run, so no other has a digest that people could rely on.
   await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);
-  return { document, exitCode, head: plan.head };
+  if (options.json || options.format !== undefined) return exitCode;
+  if (out !== undefined) await screen.note(`Plan written to ${out}`);
+  else if (options.html !== undefined)
+    await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
+  await showNext(screen, standing, options);
+  return exitCode;
 }
 
 /** For `plan` with the file of a migration. */
@@ -84,8 +68,12 @@ async function show(
   const page = options.format === undefined ? options.html : options.out;
   if (options.format !== undefined && page === undefined) return await resultLines(screen, migrationPlanPage(plan));
   if (options.format === undefined) {
-    if (options.json) await screen.json({ ...document, items: options.items ? objectLines(plan) : undefined });
-    else await showMigrationPlan(screen, document, { ...options, cutOver: false });
+    if (options.json)
+      await screen.json({
+        ...withCarried(document, options.carried),
+        items: options.items ? objectLines(plan) : undefined,
+      });
+    else await showMigrationPlan(screen, document, { ...options, cutOver: false, asks: plan.head.asks });
     if (options.items && !options.json) await showObjects(screen, plan);
   }
   if (page === undefined) return;

@@ -22,7 +22,7 @@ import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import { DEVICES_FILE } from '../../session/project/starter.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { findNext } from '../views/next-view.ts';
+import { findStanding } from '../views/next-view.ts';
 import { rehearsalReadme, rehearsalView, trialsView } from '../views/rehearsal-view.ts';
 
 type RehearseCommandOptions = CommonOptions & RehearseOptions & Omit<TrialOptions, 'trials' | 'playbook'>;
@@ -62,8 +62,8 @@ export async function rehearse(
 
 async function firstCommand({ dir, migration }: Rehearsal): Promise<string> {
   if (migration === undefined) return 'devices';
-  const next = await findNext({ home: join(dir, '.keyferry'), migration: join(dir, USUAL_MIGRATION) });
-  return next?.command ?? 'migrate';
+  const standing = await findStanding({ home: join(dir, '.keyferry'), migration: join(dir, USUAL_MIGRATION) });
+  return standing?.next.command ?? 'migrate';
 }
 
 /**

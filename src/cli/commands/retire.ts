@@ -1,13 +1,12 @@
 /** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type RetirementStep, type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
+import { type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
-import { withWave } from '../../standing/next-command.ts';
+import type { RetirementStep } from '../../standing/retirement.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
-import { createScreen } from '../terminal/screen.ts';
 import { retiredAmount } from '../views/migration-view.ts';
-import { findNext, showNext } from '../views/next-view.ts';
 import { attended, type Options } from './migrate.ts';
 
 const QUESTIONS: Readonly<Record<string, string>> = {
@@ -32,22 +31,6 @@ export async function retire(
       'KEYS',
       () => `${stage === undefined ? 'keys' : retiredAmount(stage)} on ${from}`,
     );
-  const { document, exitCode } = await attended(shell, options, question, (attendant) =>
-    retireKeys(shell, options, attendant),
-  );
-  if (options.json) return exitCode;
-  const screen = createScreen(shell.io);
-  const [stage] = document.stages;
-  const next = await findNext(options);
-  // The plan that the operator has just read is the step to take.
-  if (
-    next !== undefined &&
-    document.state === 'planned' &&
-    stage !== undefined &&
-    stage.summary.skip < stage.summary.total
-  ) {
-    const command = `${withWave(`retire --step ${stage.stage.at(-1)}`, given.wave)}${given.skipWait ? ' --skip-wait' : ''}`;
-    await showNext(screen, { file: next.file, command }, options);
-  } else await showNext(screen, next, options);
+  const { exitCode } = await attended(shell, options, question, (attendant) => retireKeys(shell, options, attendant));
   return exitCode;
 }

@@ -14,7 +14,7 @@ import { usualMigration } from '../../session/project/find-project.ts';
 import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { findNext, showNext } from '../views/next-view.ts';
+import { findStanding, showStanding } from '../views/next-view.ts';
 import { type SurveyFormat, showSurvey, surveyFile } from '../views/survey-view.ts';
 import { writeReport } from './report.ts';
 
@@ -52,9 +52,9 @@ export async function survey(
   const format = options.format ?? (options.json ? 'json' : 'summary');
   const isOfMigration = format === 'summary' && name === migration?.from && to.every((each) => each === migration.to);
   const keys = result.keys.flatMap(({ record }) => (record.isLogin ? [] : namedKey(record)));
-  const next = isOfMigration ? await findNext(options, { keys }) : undefined;
+  const next = isOfMigration ? await findStanding(options, { keys }) : undefined;
   const commands = format === 'summary' && next === undefined ? await surveyCommands(name, result.keys, options) : [];
   await showSurvey(screen, { ...result, commands, hasNext: next !== undefined }, format);
-  await showNext(screen, next, options);
+  await showStanding(screen, next, options);
   return 0;
 }

@@ -1,6 +1,7 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
+import { FINDINGS, type Finding } from '../../ledger/gate/findings.ts';
 import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -12,6 +13,8 @@ interface ViewOptions {
   readonly json: boolean;
   /** True to list every object. Otherwise only those that still need the old device are listed. */
   readonly items: boolean;
+  /** True if the open work of a migration follows, which has the ways on. */
+  readonly isOfMigration: boolean;
 }
 
 interface Checked {
@@ -21,11 +24,13 @@ interface Checked {
   readonly explained: readonly ExplainedObject[] | undefined;
 }
 
-export async function showCheck(screen: Screen, checked: Checked, { json, items }: ViewOptions): Promise<void> {
+export async function showCheck(screen: Screen, checked: Checked, options: ViewOptions): Promise<void> {
+  const { json, items, isOfMigration } = options;
   const { report, unusedRows, explained } = checked;
   const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
   if (json) return await screen.json({ ...checkJson(report), unusedRows, explained, items: rows });
   await showText(screen, report, { rows, unusedRows, items });
+  await showAdvice(screen, report, isOfMigration);
   for (const object of explained ?? []) await showNeeds(screen, object);
 }
 
@@ -75,9 +80,14 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
       ),
     );
   }
-  if (report.lostUses !== undefined) await screen.result(escapeControls(report.lostUses.text));
+}
+
+async function showAdvice(screen: Screen, { groups, lostUses }: CheckReport, isOfMigration: boolean): Promise<void> {
+  if (lostUses !== undefined && !isOfMigration) await screen.result(escapeControls(lostUses.text));
   const findings = groups.flatMap(({ name }) => (name === 'left-behind' ? [] : [name]));
-  for (const advice of adviceFor(findings)) await screen.result(advice);
+  // Only `check` can begin the list of objects to leave behind, so it says that in a migration too.
+  const mayStay = (finding: Finding): boolean => ['move', 'decision'].includes(FINDINGS[finding].wait ?? '');
+  for (const advice of adviceFor(isOfMigration ? findings.filter(mayStay) : findings)) await screen.result(advice);
 }
 
 async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void> {

@@ -13,10 +13,10 @@ import type { RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
-import { findNext, showNext } from './next-view.ts';
+import { findStanding, showStanding } from './next-view.ts';
 import { type RunView, runView } from './run-view.ts';
 
-type Place = Pick<CommonOptions, 'home' | 'json' | 'carried' | 'folder'>;
+type RunPlace = Pick<CommonOptions, 'home' | 'json' | 'carried' | 'folder'>;
 
 /** A command without the option `--verbose` shows every notice. */
 interface Verbosity {
@@ -36,7 +36,7 @@ export function requireNoSignal({ interrupts }: Shell): void {
 }
 
 const followingUntil =
-  (shell: Shell, options: Place & Verbosity, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
+  (shell: Shell, options: RunPlace & Verbosity, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
   async (begin) => {
     requireNoSignal(shell);
     const display = await progressDisplay(shell.io, options.json);
@@ -61,20 +61,22 @@ const followingUntil =
 /** `extra` returns additional fields for the JSON summary. It is called after the run has ended. */
 export const following = (
   shell: Shell,
-  options: Place,
+  options: RunPlace,
   extra?: (result: RunResult) => Promise<Readonly<Record<string, unknown>>>,
 ): Follow =>
   followingUntil(shell, options, async (view, result) => {
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
-    const next = isOfMigration ? await findNext({ home: options.home }, { name: migrationOf(result.plan) }) : undefined;
+    const standing = isOfMigration
+      ? await findStanding({ home: options.home, folder: options.folder }, { name: migrationOf(result.plan) })
+      : undefined;
     const name = await shortName(options.home, result.run);
-    await view.finished(result, { extra: await extra?.(result), name, isStage: next !== undefined });
-    await showNext(createScreen(shell.io, options.carried), next, options);
+    await view.finished(result, { extra: await extra?.(result), name, isStage: standing !== undefined });
+    await showStanding(createScreen(shell.io, options.carried), standing, options);
   });
 
 /** For a run that is one stage of a migration. The command says what comes next, and prints the only JSON. */
-export const followingStage = (shell: Shell, options: Place): Follow =>
+export const followingStage = (shell: Shell, options: RunPlace): Follow =>
   followingUntil(shell, options, async (view, result) => {
     if (options.json || result.error?.code === 'approval-waiting') return;
     await view.finished(result, { name: result.run, isStage: result.exitCode === 0 || !isOver(result.state) });

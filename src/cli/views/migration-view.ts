@@ -1,17 +1,23 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
 import { count, quantity } from '../../encoding/quantities.ts';
+import { amountOf, willExpose } from '../../migration/planned-stages.ts';
+import { lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
+import { showNumbered, showOpenWork, showWorkForPeople } from './next-view.ts';
 
 export interface MigrationViewOptions {
   /** The path of the migration's file. */
   readonly migration?: string;
   readonly cutOver?: boolean;
+  readonly allowPlaintext?: boolean;
+  /** For a plan file: what the migration was going to ask for when the plan was made. */
+  readonly asks?: readonly string[] | undefined;
   /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
   readonly verbose?: boolean;
 }
@@ -72,27 +78,30 @@ const withInputsIn = (file: string, sentence: string): string =>
     return `write this under inputs in ${file}: ${inputs.map((input) => input.replace('=', ': ')).join(' and ')}`;
   });
 
-function stageLine(stage: StageDocument, isCuttingOver: boolean): string {
-  const { summary, noun, playbook, renamed, quorum, isLater } = stage;
+function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationViewOptions): string {
+  const { playbook, renamed, quorum, isLater } = stage;
+  const details = [playbook, ...(isLater ? [] : Object.keys(stage.mechanisms))];
+  // A retirement renames nothing. The new names are those of the copies.
+  if (renamed > 0 && !stage.stage.startsWith('retire')) details.push(`${count(renamed)} with new names`);
+  if (willExpose(stage)) details.push(allowPlaintext ? 'in plaintext' : 'needs --allow-plaintext');
+  if (stage.stage === 'cut-over' && !cutOver) details.push('needs --cut-over');
+  if (quorum > 0) details.push(`waits for ${quantity(quorum, 'signature')}`);
+  return `  ${isLater ? 'then ' : ''}${stageWork(stage)} (${details.join(', ')})`;
+}
+
+function stageWork(stage: StageDocument): string {
   const retiring = RETIREMENT_VERBS[stage.stage];
-  const details = [
-    playbook,
-    ...(isLater ? [] : Object.keys(stage.mechanisms)),
-    // A retirement renames nothing. The new names are those of the copies.
-    ...(renamed > 0 && !stage.stage.startsWith('retire') ? [`${count(renamed)} with new names`] : []),
-    ...(stage.exposesPlaintext || stage.stage === 'data' ? ['needs --allow-plaintext'] : []),
-    ...(stage.stage === 'cut-over' && !isCuttingOver ? ['needs --cut-over'] : []),
-    ...(quorum > 0 ? [`waits for ${quantity(quorum, 'signature')}`] : []),
-  ];
-  const will = retiring ?? stage.will;
-  const amount = retiring
-    ? retiredAmount(stage)
-    : quantity(isLater ? summary.total - summary.skip - summary.duplicate : summary.move, noun);
-  return `  ${isLater ? 'then ' : ''}${amount} will ${will}${stage.device === undefined ? '' : ` to ${stage.device}`} (${details.join(', ')})`;
+  if (retiring !== undefined) return `${retiredAmount(stage)} will ${retiring}`;
+  const amount = quantity(amountOf(stage), stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);
+  if (stage.stage === 'escrow') return `${amount} will be copied to the escrow device ${stage.device}`;
+  return `${amount} will ${stage.will}`;
 }
 
 const groupText = (group: StageDocument['blocked'][number], noun: string): string =>
   `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`;
+
+/** The list of the open work says how to set the subject. */
+const shortReason = (reason: string): string => (lacksSubject(reason) ? 'the CSR has no subject yet' : reason);
 
 /** A reason stands once, with its count. */
 function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
@@ -101,7 +110,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
     const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
     return [
       ...blocks,
-      ...blocked.map((group) => groupText(group, noun)),
+      ...blocked.map((group) => groupText({ ...group, reason: shortReason(group.reason) }, noun)),
       ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
     ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
   });
@@ -110,49 +119,40 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
 const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): string[] =>
   appeared.map((group) => `${styles.yellow('Not touched:')} ${escapeControls(groupText(group, 'item'))}`);
 
-const waitLines = ({ waitingFor }: MigrationDocument, styles: Styles): string[] =>
-  waitingFor.map(({ text }) => `${styles.yellow('Waiting:')} ${escapeControls(text)}`);
-
 const noteLines = (notes: readonly string[], styles: Styles): string[] =>
   [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
 
-/**
- * A sentence that several stages share stands once. If it counts keys, it stands for each stage, because the stages
- * have different keys.
- */
-function sentencesOf(
-  stages: readonly StageDocument[],
-  file: string,
-  pick: (stage: StageDocument) => readonly string[],
-): string[] {
-  const lines = stages.flatMap((stage) =>
-    pick(stage).map((sentence) => {
-      const isRepeated = stages.some((other) => other !== stage && pick(other).includes(sentence));
-      return `${withInputsIn(file, sentence)}${isRepeated && /\d keys?\b/.test(sentence) ? ` (${stage.playbook})` : ''}`;
-    }),
+/** If several stages have such sentences, each names its playbook, because the stages have different keys. */
+function differenceLines(stages: readonly StageDocument[], file: string, isShort: boolean): string[] {
+  const differing = stages
+    .map((stage) => ({ playbook: stage.playbook, sentences: (isShort ? stage.notable : stage).differences }))
+    .filter(({ sentences }) => sentences.length > 0);
+  const lines = differing.flatMap(({ playbook, sentences }) =>
+    sentences.map((sentence) => ({ sentence, end: differing.length > 1 ? ` (${playbook})` : '' })),
   );
-  return [...new Set(lines)];
+  return [...new Set(lines.map(({ sentence, end }) => `${withInputsIn(file, sentence)}${end}`))];
 }
 
 export async function showMigrationPlan(
   screen: Screen,
   plan: MigrationDocument,
-  { migration: file = 'migration.yaml', cutOver = false, verbose = false }: MigrationViewOptions,
+  options: MigrationViewOptions,
 ): Promise<void> {
+  const { migration: file = 'migration.yaml', verbose = false } = options;
   const { styles } = screen;
   const isShort = screen.width !== null && !verbose;
   const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
-  const final = sentencesOf(working, file, (stage) => stage.cannotBeUndone).map(
-    (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`,
+  const final = (plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone)).map(
+    (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(withInputsIn(file, sentence))}`,
   );
-  const differences = sentencesOf(working, file, (stage) => (isShort ? stage.notable : stage).differences);
+  const differences = differenceLines(working, file, isShort);
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
     stage.isLater ? [] : [...(isShort ? stage.notable : stage).notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
   notes.push(...obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials]))));
   const work = [
-    ...working.map((stage) => escapeControls(stageLine(stage, cutOver))),
+    ...working.map((stage) => escapeControls(stageLine(stage, options))),
     // Step 2 has work even if it changes no key.
     ...plan.stages.flatMap((stage) =>
       working.includes(stage) || stage.stage === 'retire-2' ? unchangedLines(stage) : [],
@@ -165,7 +165,6 @@ export async function showMigrationPlan(
     ...noteLines(notes, styles),
     ...blockLines(plan, styles),
     ...appearedLines(plan, styles),
-    ...(plan.digest === undefined ? [] : waitLines(plan, styles)),
     ...(plan.withoutStage ?? []).map(
       (group) =>
         `${styles.yellow(`Stays on ${escapeControls(plan.from)}:`)} ${escapeControls(groupText(group, 'key'))}`,
@@ -177,6 +176,22 @@ export async function showMigrationPlan(
   for (const { stage, will, keys } of plan.stages)
     if (keys !== undefined)
       await (await import('./step-keys-view.ts')).showStepKeys(screen, keys, RETIREMENT_VERBS[stage] ?? will);
+  await showAsks(screen, plan, options);
+}
+
+/** The stages with which a wave begins. */
+const FIRST_STAGES: readonly string[] = ['escrow', 'move', 'replace', 'replace-pairs'];
+
+/** A later plan that waits for its confirmation leaves the list out, because its command ends with one. */
+async function showAsks(screen: Screen, plan: MigrationDocument, { asks = [] }: MigrationViewOptions): Promise<void> {
+  const { stages, openWork, next, standing } = plan;
+  if (standing !== undefined) return await showWorkForPeople(screen, plan);
+  const isFirst = stages.some(({ stage, summary }) => FIRST_STAGES.includes(stage) && summary.move > 0);
+  const isOnlyShown = next !== undefined || openWork === undefined;
+  if ((openWork ?? asks).length === 0 || !(isFirst || isOnlyShown)) return;
+  await screen.result(screen.styles.bold('The migration will ask for this, in this order:'));
+  if (openWork === undefined) await showNumbered(screen, asks);
+  else await showOpenWork(screen, plan);
 }
 
 /** `isPlanShown`: the operator has just seen the name of the migration. */
@@ -197,9 +212,8 @@ export async function showMigrationResult(
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
-    ...(unlisted === undefined ? [] : [`${styles.yellow('Not listed:')} ${escapeControls(unlisted.text)}`]),
     ...(isPlanShown ? [] : appearedLines(result, styles)),
-    ...waitLines(result, styles),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));
+  await showWorkForPeople(screen, result, result.waitingFor.length > 0);
 }

@@ -1,72 +1,85 @@
-/** Shows what comes next in a migration. Every screen of a migration ends with these lines. */
-import { resolve } from 'node:path';
-import type { MigrateOptions } from '../../migration/migrate.ts';
-import type { MigrationDocument, Wait } from '../../report/documents.ts';
+/** Shows what is left to do in a migration, and what comes next. Every screen of a migration ends with these lines. */
+import type { MigrationEdit } from '../../playbook/migration-edit.ts';
+import type { OpenWorkDocument } from '../../report/documents.ts';
+import { openWorkJson } from '../../report/open-work-json.ts';
 import type { SessionOptions } from '../../session/caller.ts';
 import { knownRuns } from '../../session/project/read-ledger.ts';
-import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
-import { type MigrateConsent, nextOfMigration, type Sighting } from '../../standing/next-command.ts';
-import type { NextCommand } from '../../standing/overview.ts';
-import { quoted } from '../shell.ts';
-import { escapeControls } from '../terminal/display-width.ts';
-import type { Screen } from '../terminal/screen.ts';
+import { findMigration } from '../../standing/followed-migration.ts';
+import { nextArguments, type Standing, type StandingOptions, standingOf } from '../../standing/standing.ts';
+import { escapeControls, wrapLines } from '../terminal/display-width.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
 
 type Options = Pick<SessionOptions, 'home' | 'folder'> & { readonly migration?: string | undefined };
 
-/** Reads the state directory as the command has left it. */
-export async function findNext(options: Options, seen?: Sighting): Promise<NextCommand | undefined> {
-  return nextOfMigration(await knownRuns(options.home, undefined, { migrationFile: options.migration }), {
-    ...seen,
-    file: options.migration,
-  });
+/** Reads the state directory as the command has left it. `name` is the migration to which its run belongs. */
+export async function findStanding(
+  { home, folder, migration: file }: Options,
+  { name, keys }: Pick<StandingOptions, 'keys'> & { readonly name?: string | undefined } = {},
+): Promise<Standing | undefined> {
+  const known = await knownRuns(home, undefined, { migrationFile: file, folder });
+  const migration = findMigration(known.ledger, { name, file });
+  return migration && standingOf(known, migration, { ...(keys && { keys }) });
 }
 
-/** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */
-export function nextArguments(
-  { command, file }: NextCommand,
-  { folder = '.' }: Pick<Options, 'folder'>,
-): string | null {
-  const isFound = resolve(file) === resolve(folder, USUAL_MIGRATION);
-  const takesFile = command?.startsWith('migrate') || command?.startsWith('retire');
-  return takesFile && !isFound ? `${command} -m ${quoted(file)}` : command;
-}
-
-/** `hasWaits`: the screen has said already what people must do. */
-export async function showNext(
+/** Ends the screen of a command that has no open work of its own. */
+export async function showStanding(
   screen: Screen,
-  next: NextCommand | undefined,
-  options: Pick<Options, 'folder'> & { readonly hasWaits?: boolean },
+  standing: Standing | undefined,
+  options: Pick<Options, 'folder'>,
 ): Promise<void> {
-  const command = next && nextArguments(next, options);
-  if (next === undefined || !command) return;
-  const { before = [], acts = [] } = next;
-  for (const line of [...before, ...(options.hasWaits ? [] : acts)]) await screen.result(escapeControls(line));
-  await screen.next(escapeControls(command));
+  if (standing === undefined) return;
+  await showWorkForPeople(screen, openWorkJson(standing.tasks, standing.migration));
+  await showNext(screen, standing, options);
 }
 
-const CONSENTS: Readonly<Partial<Record<Wait['what'], MigrateConsent>>> = {
-  plaintext: 'allow-plaintext',
-  'cut-over': 'cut-over',
-};
+/** Shows nothing if the next command alone does all that is due. */
+export async function showWorkForPeople(screen: Screen, work: OpenWorkDocument, isWaiting = false): Promise<void> {
+  const { styles } = screen;
+  if (!work.openWork?.some(({ isDue, who }) => isDue && who !== 'keyferry')) return;
+  const heading = isWaiting
+    ? `${styles.yellow('Waiting:')} this is left to do, in this order.`
+    : styles.bold('Left to do, in this order:');
+  await screen.result(heading);
+  await showOpenWork(screen, work);
+}
 
-/** Ends the screen of `migrate`, or of its plan. */
-export async function showNextAfter(
-  screen: Screen,
-  { state, stages, waitingFor, wave, appeared = [] }: MigrationDocument,
-  options: MigrateOptions,
-): Promise<void> {
-  const { plan: path, dryRun } = options;
-  const hasWork = dryRun ? stages.some(({ summary }) => summary.move + summary.block > 0) : appeared.length > 0;
-  const isUnfinished = dryRun ? hasWork && (wave !== null || path !== undefined) : state !== 'done';
-  const consents = waitingFor.flatMap(({ what }) => CONSENTS[what] ?? []);
-  // A run that has stopped goes on with the consents that it has had.
-  const hasStopped = state === 'paused' || state === 'failed' || waitingFor.some(({ what }) => what === 'signatures');
-  if (hasStopped && options.allowPlaintext) consents.push('allow-plaintext');
-  if (hasStopped && options.cutOver) consents.push('cut-over');
-  const next = await findNext(options, {
-    hasWork,
-    unfinished: isUnfinished ? { wave: wave ?? undefined, consents: dryRun ? undefined : consents } : undefined,
-    plan: path === undefined ? undefined : { path, isOpen: dryRun ? hasWork : hasStopped || consents.length > 0 },
-  });
-  await showNext(screen, next, { ...options, hasWaits: waitingFor.length > 0 });
+/** Prints one numbered list, and one block of YAML. */
+export async function showOpenWork(screen: Screen, { openWork = [], edit }: OpenWorkDocument): Promise<void> {
+  await showNumbered(
+    screen,
+    openWork.map(({ text }) => text),
+  );
+  if (edit === undefined) return;
+  await screen.result(escapeControls(placeOf(edit)));
+  // The lines are neither indented nor folded, so that people can copy them.
+  await resultLines(screen, ['', ...edit.lines.map(escapeControls), '']);
+}
+
+export async function showNumbered(screen: Screen, texts: readonly string[]): Promise<void> {
+  const { width } = screen;
+  for (const [index, text] of texts.entries()) {
+    const number = `${String(index + 1).padStart(3)}. `;
+    const whole = screen.withOptions(escapeControls(text));
+    const lines = width === null ? [whole] : wrapLines(whole, Math.max(1, width - number.length));
+    await resultLines(
+      screen,
+      lines.map((line, at) => (at === 0 ? number : ' '.repeat(number.length)) + line),
+    );
+  }
+}
+
+function placeOf({ file, afterLine, replacedLines, isAtEnd, lines }: MigrationEdit): string {
+  const first = afterLine + 1;
+  const replaced = replacedLines === 1 ? `line ${first}` : `lines ${first} to ${afterLine + replacedLines}`;
+  const added = isAtEnd ? `Add this to the end of ${file}` : `Insert this after line ${afterLine} of ${file}`;
+  const start = replacedLines > 0 ? `Replace ${replaced} of ${file} with this` : added;
+  const hasChoice = lines.some((line) => /^ *#/.test(line));
+  return `${start}, and fill it in${hasChoice ? '. To choose a line that begins with #, remove that sign' : ''}:`;
+}
+
+export async function showNext(screen: Screen, standing: Standing, { folder }: Pick<Options, 'folder'>): Promise<void> {
+  const command = nextArguments(standing, folder);
+  if (command === null) return;
+  for (const line of standing.next.before) await screen.result(escapeControls(line));
+  await screen.next(escapeControls(command), standing.next.purpose);
 }

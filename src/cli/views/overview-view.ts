@@ -4,15 +4,19 @@
  */
 
 import { count, quantity } from '../../encoding/quantities.ts';
+import { openWorkJson, withCarried } from '../../report/open-work-json.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
-import { type Concern, type Overview, PLACES } from '../../standing/overview.ts';
+import type { Concern } from '../../standing/concern.ts';
+import { type Overview, PLACES, placeWords, STOPPED_ENCRYPTING } from '../../standing/overview.ts';
 import type { Place } from '../../standing/places.ts';
+import { nextArguments } from '../../standing/standing.ts';
+import { needsPeople } from '../../standing/tasks.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { type Paint, tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell } from './item-table.ts';
-import { nextArguments, showNext } from './next-view.ts';
+import { showNext, showOpenWork } from './next-view.ts';
 
 export interface OverviewOptions {
   readonly json: boolean;
@@ -25,8 +29,10 @@ export interface OverviewOptions {
 
 export function showOverview(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
   if (!options.json) return showText(screen, overview, options);
-  const next = overview.migration === undefined ? overview.next : nextArguments(overview.migration, options);
-  return screen.json(overviewJson({ ...overview, next }, options));
+  const { standing } = overview;
+  const next = standing === undefined ? overview.next : nextArguments(standing, options.folder);
+  const work = standing && withCarried(openWorkJson(standing.tasks, standing.migration), options.carried);
+  return screen.json({ ...work, ...overviewJson({ ...overview, next }, options) });
 }
 
 const ORDER = Object.keys(PLACES) as readonly Place[];
@@ -56,30 +62,43 @@ const SHOWN_LABELS = 5;
 
 async function showText(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
   const { styles, width } = screen;
-  const { counts, concerns, knowledge, next, runs, sentence, total } = overview;
+  const { concerns, knowledge, next, runs, sentence, total, standing } = overview;
   await screen.result(`${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`);
   if (total > 0) {
     await resultLines(screen, [
       '',
       `  ${bar(overview, Math.min(WIDEST, (width ?? WIDEST + 4) - 4), styles)}`,
       '',
-      ...ORDER.filter((place) => counts[place] > 0).map((place) => {
-        const [symbol, style] = LOOKS[place];
-        return `  ${count(counts[place]).padStart(8)}  ${styles[style](symbol)} ${PLACES[place].name}`;
-      }),
+      ...placeLines(overview, styles),
       '',
     ]);
   }
   if (options.items) await showItems(screen, overview);
   await screen.result(styles.bold('What needs attention:'));
-  if (concerns.length === 0) await screen.result('  Nothing.');
-  for (const concern of concerns) await showConcern(screen, concern, next, options.carried);
-  if (knowledge.length > 0) await screen.text('\n');
+  if (concerns.length === 0 && !standing?.tasks.some(needsPeople)) await screen.result('  Nothing.');
+  for (const concern of concerns)
+    if (concern.task === undefined) await showConcern(screen, concern, next, options.carried);
+  const work = standing?.tasks.some(({ kind }) => kind !== 'compare')
+    ? openWorkJson(standing.tasks, standing.migration)
+    : undefined;
+  if (work !== undefined) await showOpenWork(screen, work);
+  if (knowledge.length > 0 && work?.edit === undefined) await screen.text('\n');
   for (const line of knowledge) await screen.result(styles.dim(escapeControls(line)));
   if (next === null) return;
   await screen.text('\n');
-  if (overview.migration === undefined) await screen.next(escapeControls(next));
-  else await showNext(screen, overview.migration, options);
+  if (standing === undefined) await screen.next(escapeControls(next));
+  else await showNext(screen, standing, options);
+}
+
+function placeLines({ counts, places }: Overview, styles: Styles): readonly string[] {
+  const stopped = places.keys.filter((key) => placeWords(key) === STOPPED_ENCRYPTING).length;
+  return ORDER.flatMap((place) => {
+    const [symbol, style] = LOOKS[place];
+    const line = (many: number, name: string): readonly string[] =>
+      many === 0 ? [] : [`  ${count(many).padStart(8)}  ${styles[style](symbol)} ${name}`];
+    if (place !== 'retired') return line(counts[place], PLACES[place].name);
+    return [...line(stopped, STOPPED_ENCRYPTING), ...line(counts.retired - stopped, PLACES.retired.name)];
+  });
 }
 
 async function showConcern(
@@ -102,9 +121,9 @@ async function showConcern(
 
 async function showItems(screen: Screen, overview: Overview): Promise<void> {
   const { styles, width } = screen;
-  const rows = [...placeRows(overview)].map(({ label, kind, place, run }) => {
+  const rows = [...placeRows(overview)].map(({ label, kind, place, words, run }) => {
     const paint: Paint = styles[LOOKS[place][1]];
-    return [label, kind, paintedCell(PLACES[place].name, paint), run ?? '-'];
+    return [label, kind, paintedCell(words, paint), run ?? '-'];
   });
   const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
   await resultLines(screen, tableLines(rows, { columns, styles, width }));

@@ -1,4 +1,4 @@
-/** Lists the keys of one step of the retirement, for `retire --items`. */
+/** Lists the items of one stage, for `migrate --items` and `retire --items`. */
 import type { StageDocument } from '../../report/documents.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';

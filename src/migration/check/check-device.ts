@@ -95,6 +95,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const all = listed ?? [];
   const certificates = new Map<string, string[]>();
   for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
+  const anchors = new Set(all.flatMap(({ role, owners }) => (role?.isAuthority || role?.isSelfSigned ? owners : [])));
   const destroyed = ledger.destroyedPairs(serial);
   const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
   if (options.explain !== undefined) {
@@ -105,7 +106,9 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const judge = async (record: KeyRecord): Promise<CheckedObject> => {
     const own = (record.class === 'private' && certificates.get(record.id)) || [];
     const result = await check.judgeKey(record, own);
-    return check.keepIfNamed(record, { key: viewOf(record), isCertified: own.length > 0, result });
+    const object = { key: viewOf(record), isCertified: own.length > 0, result };
+    const isTrustAnchor = own.length > 0 && anchors.has(record.id);
+    return check.keepIfNamed(record, isTrustAnchor ? { ...object, isTrustAnchor } : object);
   };
   const total = keys.length;
   for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))

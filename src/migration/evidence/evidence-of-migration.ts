@@ -8,7 +8,8 @@ import type { CheckSummary } from '../../ledger/ledger.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
 import { type AllRuns, allRunsCsv, allRunsPage, overrideSentences } from '../../report/all-runs.ts';
 import { overviewJson } from '../../report/overview-parts.ts';
-import { type KnownRuns, overviewOf } from '../../standing/overview.ts';
+import type { KnownRuns } from '../../standing/known-runs.ts';
+import { overviewOf } from '../../standing/overview.ts';
 import { lastWorkOf, type RunRecord } from '../../standing/run-record.ts';
 import type { NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
@@ -69,7 +70,9 @@ interface Migration {
 
 /** Opens one run after the other, so that only one record is in memory. */
 export async function* migrationFiles({ home, known, all, state, openRun }: Migration): AsyncIterable<NewFile> {
-  const overview = overviewOf(known);
+  const found = overviewOf(known);
+  // These files are the evidence that the overview suggests.
+  const overview = found.next?.startsWith('evidence') ? { ...found, next: null } : found;
   yield { name: 'report.html', content: inBlocks(allRunsPage(all, overview, state.warnings)) };
   // The page names the SHA-256 of this list.
   yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };

@@ -4,20 +4,17 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { AllRuns } from '../../report/all-runs.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { forEachRun, knownRuns, unreadableRuns } from '../../session/project/read-ledger.ts';
-import { nextOfMigration } from '../../standing/next-command.ts';
 import { type Overview, overviewOf } from '../../standing/overview.ts';
-import { placesIn } from '../../standing/places.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
 export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
   const known = await knownRuns(home, use);
-  const places = placesIn(known.ledger);
-  const next = nextOfMigration(known, {}, places);
-  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)
-    await findRun(home, undefined, next?.command ?? undefined);
   const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
-  return overviewOf({ ...known, manifest, next }, places);
+  const overview = overviewOf({ ...known, manifest });
+  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)
+    await findRun(home, undefined, overview.standing?.next.command ?? undefined);
+  return overview;
 }
 
 const MANIFEST = 'files.csv';

@@ -12,7 +12,6 @@ import { AllRuns } from '../../report/all-runs.ts';
 import type { Caller } from '../../session/caller.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { knownRuns } from '../../session/project/read-ledger.ts';
-import { nextOfMigration } from '../../standing/next-command.ts';
 import { isOver, type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
 import { readRegularFile } from '../../storage/read-file.ts';
@@ -109,9 +108,7 @@ async function writeMigration(home: string, write: Write): Promise<MigrationStat
   known.records.forEach(requireFinished);
   const state = stateOf(known);
   const openRun = (run: string): Promise<OpenRun> => openFinishedRun(home, run);
-  const due = nextOfMigration(known);
-  const next = due?.command?.startsWith('evidence') ? { ...due, command: null } : due;
-  await write(migrationFiles({ home, known: { ...known, next }, all, state, openRun }), subjectOfMigration(state));
+  await write(migrationFiles({ home, known, all, state, openRun }), subjectOfMigration(state));
   return state;
 }
 

@@ -14,7 +14,7 @@ import { Gate } from '../../ledger/gate/gate.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { type MakePlanOptions, makePlan } from '../../plan/make-plan.ts';
 import { recordedSuccessor } from '../../plan/namesakes.ts';
-import { signerSentences } from '../../plan/replaced-signers.ts';
+import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/replaced-signers.ts';
 import { keyRefOf } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
@@ -48,6 +48,8 @@ export interface DeviceSurvey {
   readonly certificates: SurveyRequest['certificates'];
   /** Full sentences about the signing keys that need a successor, and have none yet. */
   readonly signers?: readonly string[];
+  /** The keys that these sentences are about. */
+  readonly replacedSigners?: readonly ReplacedSigner[];
   /** Only with `withObjects`: the objects that no key takes along. Null if the device does not list them. */
   readonly objects?: readonly OtherObject[] | null;
 }
@@ -100,7 +102,9 @@ export async function surveyDevice(
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
     const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
     const replaced = surveyed.filter((key) => awaitsSuccessor(key, ledger)).map(({ record }) => record);
-    const found = { source, targets, keys: surveyed, certificates, signers: await signerSentences(source, replaced) };
+    const replacedSigners = await signersAmong(source, replaced);
+    const signers = signerSentences(source, replacedSigners);
+    const found = { source, targets, keys: surveyed, certificates, signers, replacedSigners };
     if (options.withObjects !== true) return found;
     const all = await otherObjectsOf(source);
     const destroyed = ledger.destroyedPairs(source.description.serial);

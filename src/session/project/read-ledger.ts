@@ -5,7 +5,7 @@ import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
-import type { KnownRuns } from '../../standing/overview.ts';
+import type { KnownRuns } from '../../standing/known-runs.ts';
 import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import { loadFileJob } from './file-job.ts';
 import { runsIn } from './find-run.ts';

@@ -2,6 +2,7 @@
  * Finds the migrations of a state directory, and reads each with its lists for the gate. Commands record where the file
  * of their migration is, so that every later check and run finds it, from any folder.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -21,13 +22,14 @@ import { decodeText, readSource } from '../../storage/text.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { SessionOptions } from '../caller.ts';
 import { loadFileJob } from './file-job.ts';
+import { defaultWaitingDays } from './waiting-days.ts';
 
 const FORMAT = 1;
 const FOLDER = 'migrations';
 export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
-export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs'>;
+export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder'>;
 
 interface MigrationRecord {
   readonly format: typeof FORMAT;
@@ -144,18 +146,29 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
     }
     const typed = given.migrationFile !== undefined && place === places[0] ? given.migrationInputs : {};
     const isReplaced = migrations.some(({ name }) => name === read.migration);
-    migrations.push({
-      name: read.migration,
-      file: shown(place.path),
-      from: read.from,
-      manifest: read.data === undefined ? undefined : await rowsOf(watch(read.data)),
-      deks: read.deks === undefined ? undefined : await rowsOf(watch(read.deks)),
-      ...(isReplaced ? {} : { choices: await choicesOf(read, { ...inputsOf(read), ...typed }, watch) }),
-    });
+    const current = await currentOf(read, { ...given, migrationInputs: typed }, watch);
+    migrations.push({ ...current, file: shown(place.path), choices: isReplaced ? undefined : current.choices });
   }
   return {
     migrations: [...migrations, ...missing.filter(({ name }) => migrations.every((found) => found.name !== name))],
     hasChanged: () => [...versions].some(([path, version]) => versionOf(path) !== version),
+  };
+}
+
+/** Reads the lists of a migration. `watch` gets the path of each of them. */
+export async function currentOf(
+  migration: Migration,
+  given: GivenMigration,
+  watch = (path: string): string => path,
+): Promise<CurrentMigration & { readonly choices: Choices }> {
+  const { data, deks } = migration;
+  return {
+    name: migration.migration,
+    file: shown(migration.file),
+    from: migration.from,
+    manifest: data === undefined ? undefined : await rowsOf(watch(data)),
+    deks: deks === undefined ? undefined : await rowsOf(watch(deks)),
+    choices: await choicesOf(migration, given, watch),
   };
 }
 
@@ -190,10 +203,14 @@ function unreadable(
 }
 
 async function choicesOf(
-  { approval, keys, certificates, sheet, leave, escrow, to, trust = [] }: Migration,
-  inputs: Readonly<Record<string, string>>,
+  migration: Migration,
+  given: GivenMigration,
   watch: (path: string) => string,
 ): Promise<Choices> {
+  const { approval, keys, requests, certificates, sheet, leave, escrow, to, trust = [] } = migration;
+  const inputs = { ...inputsOf(migration), ...given.migrationInputs };
+  const waitingDays = /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined;
+  const hasWaitingTime = inputs.after_days !== undefined;
   const list = keys === undefined ? undefined : await readRows(watch(keys), sheet).catch(operatorError);
   const [rowOf, waves] = list === undefined || list instanceof KeyferryError ? [list, []] : [list.rowOf, list.waves];
   if (leave !== undefined) watch(leave);
@@ -202,13 +219,19 @@ async function choicesOf(
   const namedTrust = trustFinder(trust);
   return {
     ...consentIn(inputs),
+    keys,
     leave,
+    requests,
     certificates,
     escrow,
     to,
     inputs,
-    waitingDays: /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined,
-    hasWaitingTime: inputs.after_days !== undefined,
+    waitingDays,
+    hasWaitingTime,
+    get daysOfStep3() {
+      const usual = defaultWaitingDays(migration, given.folder);
+      return usual !== undefined && hasWaitingTime ? waitingDays : usual?.days;
+    },
     quorum: approval?.quorum ?? 0,
     waves,
     waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),

@@ -4,7 +4,7 @@ import { withoutBackupMark } from '../../keys/backup-mark.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
-import type { KnownRuns } from '../../standing/overview.ts';
+import type { KnownRuns } from '../../standing/known-runs.ts';
 import { hasMovedOn, itemsOnTarget } from '../../workflows/checks/verify-run.ts';
 import { runsIn } from '../project/find-run.ts';
 import { readRun } from '../project/read-run.ts';

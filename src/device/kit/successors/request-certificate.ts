@@ -49,7 +49,7 @@ export interface Signer<Connection> {
 }
 
 const NO_SUBJECT =
-  'the old key has no certificate, so the playbook must set the subject of the CSR; set the input subject (in a migration, under inputs) to a name such as "CN={label}, O=Example, C=CH"';
+  'the old key has no certificate, so its CSR needs a subject; set the input subject to a name such as "CN={label}, O=Example, C=CH"';
 
 const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
 

@@ -1,0 +1,51 @@
+/**
+ * Finds everything that a migration will ask for, so that its first plan can name it. This covers all waves, also if
+ * the plan is for one of them.
+ */
+import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { quantity } from '../encoding/quantities.ts';
+import { viewOf } from '../ledger/entry.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { Context } from '../standing/object-needs.ts';
+import { labelOf, ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-objects.ts';
+import { openWorkOf } from '../standing/open-work.ts';
+import { placesIn } from '../standing/places.ts';
+import { newTask, TASK_KINDS, type Task } from '../standing/tasks.ts';
+import type { SurveyedKey } from './survey/survey.ts';
+import type { DeviceSurvey } from './survey/survey-device.ts';
+
+/** Says what a stage would do with the key. Undefined if no stage takes it. */
+type Fate = (key: SurveyedKey) => 'copy' | 'successor' | undefined;
+
+export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Context): readonly Task[] {
+  const { from, choices } = context.migration;
+  const { tasks } = openWorkOf(objectsOf(survey, fateOf, context), context);
+  // The plan itself says what keyferry will do.
+  const foreseen = tasks.filter(({ kind }) => TASK_KINDS[kind].who !== 'keyferry');
+  if (choices.quorum > 0) {
+    const remark = `Each run needs the signatures of ${quantity(choices.quorum, 'approver')}, unless they have signed a plan file of the migration.`;
+    foreseen.push(newTask('signatures', { isDue: false, remarks: [remark] }));
+  }
+  const hasKeys = survey.keys.some(({ record }) => record.class !== 'public');
+  if (hasKeys && canSwitchOffKeys(from)) foreseen.push(newTask('destruction', { isDue: false }));
+  return foreseen;
+}
+
+function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: Context): Iterable<OpenObject> {
+  for (const object of recordedObjects(ledger, placesIn(ledger), migration)) if (object.hasArrived) yield object;
+  const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (kind === 'end-entity' ? [] : key)));
+  for (const surveyed of survey.keys) {
+    const { record } = surveyed;
+    const fate = fateOf(surveyed);
+    const [name, entry] = [namedKey(record), ledger.find(record)];
+    if (fate === undefined || entry?.arrival !== undefined || migration.choices.whyLeft(name) !== null) continue;
+    const key = {
+      view: viewOf(record),
+      entry,
+      isReplaced: fate === 'successor',
+      isCertified: record.class === 'private' && (survey.certificates.get(record.id) ?? []).length > 0,
+      isTrustAnchor: anchors.has(record),
+    };
+    yield { name, label: labelOf(name), hasArrived: false, objection: ONLY_HERE, key };
+  }
+}

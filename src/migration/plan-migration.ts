@@ -1,0 +1,156 @@
+/** Plans all stages of one `migrate`, and finds what the migration will ask for. It changes no device. */
+import { markClaims } from '../journal/device-claims.ts';
+import { lossesIn } from '../keys/allowed-losses.ts';
+import { locatorName } from '../keys/key-record.ts';
+import type { LeaveList } from '../ledger/leave-list.ts';
+import { Ledger } from '../ledger/ledger.ts';
+import type { MigrationPlan } from '../plan-model/migration-plan.ts';
+import type { OpenWorkDocument } from '../report/documents.ts';
+import { openWorkJson } from '../report/open-work-json.ts';
+import { mergeTasks, type Task } from '../standing/tasks.ts';
+import { type FoundStages, fileStages, findKeyStages, otherStages } from './find-stages.ts';
+import type { PlanDraft } from './plan-draft.ts';
+import { type GivenConsents, PlannedStages } from './planned-stages.ts';
+import type { OpenMigration } from './progress.ts';
+import { followedBy, type Parts, remedied } from './result.ts';
+import type { SavedPlan } from './saved-plan.ts';
+import { byReason, givenInputs, type Stage } from './stage.ts';
+import { optionTasks, StageTasks } from './stage-tasks.ts';
+
+interface Sources {
+  readonly leave: LeaveList | null;
+  /** The plan file that the command runs. */
+  readonly saved: SavedPlan | undefined;
+  /** True if the command writes or shows the whole plan, and runs nothing. */
+  readonly isSaving: boolean;
+}
+
+export async function planMigration(
+  opened: OpenMigration,
+  given: GivenConsents,
+  sources: Sources,
+): Promise<MigrationDraft> {
+  const { leave, saved, isSaving } = sources;
+  const work = saved === undefined ? opened : { ...opened, list: await saved.currentList(opened.migration, leave) };
+  const { options } = work;
+  const file = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
+  const since = options.dryRun ? null : await markClaims(options.home);
+  const found = await findKeyStages(work, leave, saved ?? file);
+  const stages = (await saved?.stages(work)) ?? [
+    ...found.stages,
+    ...(await otherStages(work, found)),
+    ...(await fileStages(work, found)),
+  ];
+
+  const planned = new PlannedStages(work, given, found.manifests);
+  const stageTasks = new StageTasks(lossesIn(givenInputs(work).allow_lost));
+  for (const stage of options.items && !isSaving ? stages.map((each) => ({ ...each, listsKeys: true })) : stages) {
+    const plan = await planned.add(stage, since);
+    stageTasks.add(stage, plan);
+    file?.add(stage, plan);
+    saved?.planned(plan);
+    for (const { source } of plan.items)
+      if (source.kind === 'key') found.unplanned.delete(locatorName(source.record.locator));
+  }
+  planned.dropFinishedData();
+
+  const foreseen = foreseenBy(found, planned, stageTasks, given);
+  // The words of the tasks need only the files of the migration, and no facts.
+  const migration = await followedBy(work, new Ledger());
+  const openWork = openWorkJson(remedied(work, foreseen, migration), migration);
+  return new MigrationDraft({ work, found, planned, stageTasks, foreseen, openWork }, saved, file);
+}
+
+/** The plans know their own items best. The survey adds the other waves, and the needs that come after the runs. */
+function foreseenBy(
+  found: FoundStages,
+  planned: PlannedStages,
+  stageTasks: StageTasks,
+  given: GivenConsents,
+): readonly Task[] {
+  const isGiven = ({ kind }: Task): boolean =>
+    (kind === 'plaintext' && given.allowPlaintext) ||
+    ((kind === 'file-cut-over' || kind === 'cut-over') && given.cutOver);
+  const ofSurvey = found.foreseen.filter((task) => !isGiven(task));
+  const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.documents, given)];
+  const isLarger = (task: Task): boolean =>
+    ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);
+  return mergeTasks(ofSurvey, ofPlans.filter(isLarger));
+}
+
+interface Planning {
+  /** With a plan file, it has today's list of keys. */
+  readonly work: OpenMigration;
+  readonly found: FoundStages;
+  readonly planned: PlannedStages;
+  readonly stageTasks: StageTasks;
+  /** The tasks that the migration will ask for. */
+  readonly foreseen: readonly Task[];
+  /** The same tasks, as the plan shows them. */
+  readonly openWork: OpenWorkDocument;
+}
+
+/** The plans of all stages, before anybody has confirmed them. */
+export class MigrationDraft implements Planning {
+  readonly work: OpenMigration;
+  readonly found: FoundStages;
+  readonly planned: PlannedStages;
+  readonly stageTasks: StageTasks;
+  readonly foreseen: readonly Task[];
+  readonly openWork: OpenWorkDocument;
+  /** The stages that have all the options that they need. */
+  readonly startable: readonly Stage[];
+  readonly #saved: SavedPlan | undefined;
+  readonly #file: PlanDraft | undefined;
+
+  constructor(planning: Planning, saved: SavedPlan | undefined, file: PlanDraft | undefined) {
+    this.work = planning.work;
+    this.found = planning.found;
+    this.planned = planning.planned;
+    this.stageTasks = planning.stageTasks;
+    this.foreseen = planning.foreseen;
+    this.openWork = planning.openWork;
+    this.startable = this.planned.stages.filter((stage) => this.planned.isAllowed(stage));
+    this.#saved = saved;
+    this.#file = file;
+  }
+
+  get #firstStage(): Stage | undefined {
+    return this.startable.find((stage) => !this.planned.documentOf(stage).isLater);
+  }
+
+  get hasWork(): boolean {
+    return this.#firstStage !== undefined;
+  }
+
+  async missingSignatures(): Promise<readonly Task[]> {
+    const permission = await this.#firstStage?.pinned?.permission();
+    return permission !== undefined && 'kind' in permission ? [permission] : [];
+  }
+
+  /** The stages as they stand now. */
+  get parts(): Parts {
+    const saved = this.#saved;
+    return {
+      stages: this.planned.documents,
+      ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
+    };
+  }
+
+  /** Has also the fields that only a plan shows. */
+  get partsOfPlan(): Parts {
+    const unplanned = [...this.found.unplanned.values()];
+    const withoutStage = unplanned.length === 0 ? undefined : byReason(unplanned);
+    return { ...this.parts, cannotBeUndone: this.planned.cannotBeUndone, withoutStage };
+  }
+
+  /** Ends a command that runs nothing. If the command asks for the whole plan, seals it, and writes it to `out`. */
+  async finish(
+    target: Parameters<PlanDraft['finish']>[2],
+  ): Promise<{ readonly parts: Parts; readonly plan?: MigrationPlan }> {
+    if (this.#file === undefined) return { parts: this.partsOfPlan };
+    const asks = (this.openWork.openWork ?? []).map(({ text }) => text);
+    const { plan, document } = await this.#file.finish(this.planned.stages, asks, target);
+    return { plan, parts: { ...this.partsOfPlan, digest: document.digest, stages: document.stages } };
+  }
+}

@@ -1,0 +1,152 @@
+/** Turns the objects that the last check of `migrate` still needs into the tasks for which the command waits. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { isKind } from '../device/adapter.ts';
+import { canCopyObjects } from '../device/migration-abilities.ts';
+import { quoted } from '../encoding/shell-word.ts';
+import { firstNames } from '../encoding/wording.ts';
+import { labelText, locatorName } from '../keys/key-record.ts';
+import { STAGES } from '../playbook/migration-file.ts';
+import { fileName } from '../playbook/plain-label.ts';
+import type { Context } from '../standing/object-needs.ts';
+import { checkedObject, labelOf, nameOfObject } from '../standing/open-objects.ts';
+import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
+import { here } from '../standing/task-words.ts';
+import { mergeTasks, newTask, type Task, type TaskKind } from '../standing/tasks.ts';
+import type { CheckedObject } from './check/check-device.ts';
+import type { FoundStages } from './find-stages.ts';
+import { isListed } from './listed-objects.ts';
+import type { GivenConsents, PlannedStages } from './planned-stages.ts';
+import type { OpenMigration } from './progress.ts';
+import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
+
+interface Attempt extends Pick<FoundStages, 'listed' | 'versions'> {
+  readonly planned: PlannedStages;
+  readonly stageTasks: StageTasks;
+  readonly given: GivenConsents;
+}
+
+interface OwnObject {
+  readonly object: CheckedObject;
+  readonly obstacle: TaskKind | undefined;
+}
+
+/** Keeps nothing of the plans, so that their memory is free when `tasksIn` gets the ledger. */
+export class RemainingWork {
+  readonly #work: OpenMigration;
+  readonly #own: OwnObject[] = [];
+  /** The objects of other waves, and those that no list names. */
+  readonly #others: CheckedObject[] = [];
+  readonly #planned: readonly Task[];
+  readonly #lacksOption: boolean;
+  readonly #remarks: Partial<Record<TaskKind, readonly string[]>>;
+
+  /** `objects` are those for which the old device is still needed. */
+  constructor(work: OpenMigration, objects: readonly CheckedObject[], attempt: Attempt) {
+    const { planned, stageTasks, given, listed, versions } = attempt;
+    const options = optionTasks(planned.documents, given);
+    const waitsForPlaintext = plaintextTest(attempt);
+    for (const object of objects) {
+      const version = 'key' in object ? versions.stateOf(object.key) : undefined;
+      if (version !== undefined) this.#own.push({ object, obstacle: `${version}-versions` });
+      else if (!isListed(object, listed)) this.#others.push(object);
+      else if (object.result.finding !== 'only-here') this.#own.push({ object, obstacle: undefined });
+      else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : inputOf(object, stageTasks) });
+    }
+    const own = this.#own.map(({ object }) => object);
+    const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
+    this.#work = work;
+    this.#planned = [...stageTasks.inputs, ...options];
+    this.#lacksOption = options.length > 0;
+    this.#remarks = {
+      certificates: [...ignoredFiles(planned), ...lostRequests(work, own, listed)],
+      decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
+    };
+  }
+
+  tasksIn(context: Context): readonly Task[] {
+    const objects = this.#own.map(({ object, obstacle }) => ({ ...checkedObject(object, context.ledger), obstacle }));
+    const { tasks } = openWorkOf(objects, { ...context, attempt: { lacksOption: this.#lacksOption } });
+    return mergeTasks(tasks, [...this.#planned, ...this.#unlisted(context)]).map((task) => ({
+      ...task,
+      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? [])],
+    }));
+  }
+
+  /** The migration does not wait for such objects, because a list may cover only a part of the device. */
+  #unlisted({ migration: { choices } }: Context): readonly Task[] {
+    const { list, options } = this.#work;
+    // A wave has only some rows of the list.
+    const isWhole = options.wave === undefined;
+    const unlisted = this.#others.filter((object) => isWhole || choices.whyUnlisted(nameOfObject(object)) !== null);
+    if (list === undefined || unlisted.length === 0) return [];
+    const objects = unlisted.slice(0, NAMED_OBJECTS).map((object) => {
+      const name = nameOfObject(object);
+      return { name, label: 'key' in object ? labelOf(name) : object.other.name, hasArrived: false };
+    });
+    return [newTask('unlisted', { count: unlisted.length, objects })];
+  }
+}
+
+const inputOf = (object: CheckedObject, stageTasks: StageTasks): TaskKind | undefined =>
+  'key' in object ? stageTasks.inputFor(locatorName(object.key.locator)) : undefined;
+
+/** Returns a function that is true for an object whose stage lacks only `--allow-plaintext`. */
+function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => boolean {
+  const exposing = given.allowPlaintext ? [] : exposingStages(planned.documents);
+  const copiesData = exposing.some(({ stage }) => stage === 'objects');
+  // Only stages that have not run are exposing, so none of them has released its list.
+  const lists = planned.stages.flatMap((stage) => {
+    const plan = planned.documentOf(stage);
+    const { keyList, playbook } = stage;
+    const isWaiting = exposing.includes(plan) && plan.summary.skip === 0 && playbook.over?.kind === 'keys';
+    return isWaiting && keyList !== undefined && 'found' in keyList ? [keyList.found] : [];
+  });
+  return (object) =>
+    lists.some((keys) => isListed(object, keys)) || (copiesData && 'other' in object && object.other.kind === 'data');
+}
+
+function ignoredFiles({ documents }: PlannedStages): readonly string[] {
+  const [skipped] = documents.find(({ stage }) => stage === 'certificates')?.skipped ?? [];
+  return skipped === undefined ? [] : [`These files there are no certificates: ${skipped.examples.join(', ')}.`];
+}
+
+/**
+ * Names the command that writes a missing CSR again. `migrate` does not write it unasked, because people also move the
+ * file to their CA, and a run may need signatures.
+ */
+function lostRequests(
+  { migration }: OpenMigration,
+  objects: readonly CheckedObject[],
+  listed: Attempt['listed'],
+): readonly string[] {
+  const { requests, from, to } = migration;
+  const lost: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || object.result.finding !== 'uncertified') continue;
+    const { locator } = object.key;
+    const { label = labelText(locator.label) ?? '', id = locator.id } =
+      listed?.get(locatorName(locator))?.newName ?? {};
+    const exists = [fileName(label), fileName(label, id)].some((name) => existsSync(join(requests, `${name}.csr`)));
+    if (!exists) lost.push(labelText(locator.label) ?? locator.label);
+  }
+  if (lost.length === 0) return [];
+  const inputs = [`prefix=${lost[0]}`, `folder=${here(requests)}`].map(quoted).join(' -i ');
+  const command = `keyferry run ${STAGES['replace-pairs']} --device source=${from} --device target=${to} -i ${inputs}`;
+  return [
+    `The folder ${here(requests)} has no CSR for ${firstNames(lost, 3)}. To write a lost CSR again, run: ${command}`,
+  ];
+}
+
+function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObject[]): readonly string[] {
+  const left = objects.filter(({ result }) => result.finding === 'only-here');
+  const jobs: string[] = [];
+  if (left.some((each) => 'key' in each) && !isKind(to, 'key-generator')) jobs.push('replaces keys');
+  if (left.some((each) => 'other' in each) && !canCopyObjects(from, to)) jobs.push('copies other objects');
+  return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
+}
+
+const blockedStages = ({ documents }: PlannedStages): readonly string[] =>
+  documents.some(({ summary }) => summary.block > 0)
+    ? ['First correct what the plan has blocked, and then repeat this command.']
+    : [];

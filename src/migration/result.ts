@@ -1,0 +1,146 @@
+/** Builds the result of `migrate` and `retire`: the state, the exit code, the open work and the next command. */
+import type { Ledger } from '../ledger/ledger.ts';
+import type { MigrationPlan } from '../plan-model/migration-plan.ts';
+import type { MigrationDocument, Wait } from '../report/documents.ts';
+import { summaryJson } from '../report/json.ts';
+import { openWorkJson, waitsOf } from '../report/open-work-json.ts';
+import { knownRuns } from '../session/project/read-ledger.ts';
+import { currentOf } from '../session/project/read-migration.ts';
+import { type FollowedMigration, findMigration, follow } from '../standing/followed-migration.ts';
+import type { Progress } from '../standing/next-command.ts';
+import type { Context } from '../standing/object-needs.ts';
+import { withRemedies } from '../standing/remedies.ts';
+import { isOver } from '../standing/run-record.ts';
+import { nextArguments, type Standing, standingOf } from '../standing/standing.ts';
+import { wordsOf } from '../standing/task-words.ts';
+import { mergeTasks, newTask, type Task } from '../standing/tasks.ts';
+import type { RunResult } from '../workflows/engine.ts';
+import type { OpenMigration } from './progress.ts';
+
+export interface MigrationResult {
+  readonly document: MigrationDocument;
+  readonly exitCode: number;
+  readonly standing: Standing;
+  /** Only if `migrate` was asked for the whole plan. */
+  readonly plan?: MigrationPlan | undefined;
+}
+
+type Field =
+  | 'stages'
+  | 'cannotBeUndone'
+  | 'withoutStage'
+  | 'check'
+  | 'standing'
+  | 'waitingTimeEnds'
+  | 'digest'
+  | 'appeared'
+  | 'cutOverKeys';
+
+/** The fields of the document that a command has collected. */
+export type Parts = Partial<Pick<MigrationDocument, Field>> & { readonly runs?: readonly RunResult[] };
+
+/** The way in which a command has ended. It refers to no plan and no survey, because the ledger needs their memory. */
+export interface Ending {
+  readonly work: OpenMigration;
+  readonly parts: Parts;
+  /** Returns the tasks that the command has found. The command waits for those that are due. */
+  readonly tasksIn?: (context: Context) => readonly Task[];
+  /** Only for a plan: the tasks that people will be asked for. The command does not wait for them. */
+  readonly foreseen?: readonly Task[];
+  /** Says what the command knows about its next step. `due` are the tasks for which it waits. */
+  progressOf(document: MigrationDocument, due: readonly Task[]): Progress;
+  readonly plan?: MigrationPlan;
+}
+
+export async function conclude(ending: Ending): Promise<MigrationResult> {
+  const { work, parts, plan } = ending;
+  const { options } = work;
+  const known = await knownRuns(options.home, undefined, options);
+  const migration = await followedBy(work, known.ledger);
+  const found = ending.tasksIn?.({ ledger: known.ledger, migration }) ?? [];
+  const own = remedied(work, mergeTasks(found, missingSignatures(parts)), migration);
+  const waitingFor = waitsOf(own, migration);
+  const { document, exitCode } = documentOf(work, parts, waitingFor);
+  const due = own.filter(({ isDue }) => isDue);
+  const progress = ending.progressOf(document, due);
+  const standing = standingOf(known, migration, progress);
+
+  // The ledger knows all waves. A command that has left its own wave unfinished speaks only of that wave.
+  const rest = progress.unfinished === undefined ? standing.tasks : [];
+  const tasks = mergeTasks(ending.foreseen === undefined ? rest : remedied(work, ending.foreseen, migration), own);
+  const command = nextArguments(standing, options.folder);
+  const next = command === null ? null : `keyferry ${command}`;
+  const left = { ...openWorkJson(tasks, migration), unlisted: unlistedIn(own, migration), next };
+  return { document: { ...document, ...left }, exitCode, standing, plan };
+}
+
+/** If somebody has damaged the file of the migration meanwhile, the file counts as the command has read it. */
+export async function followedBy(work: OpenMigration, ledger: Ledger): Promise<FollowedMigration> {
+  const { migration, options, from, to } = work;
+  const found = findMigration(ledger, { file: migration.file }) ?? follow(ledger, await currentOf(migration, options));
+  return { ...found, from, to };
+}
+
+export const remedied = ({ options }: OpenMigration, tasks: readonly Task[], migration: FollowedMigration) =>
+  withRemedies(tasks, migration, { wave: options.wave, planFile: options.plan });
+
+function unlistedIn(tasks: readonly Task[], migration: FollowedMigration): MigrationDocument['unlisted'] {
+  const task = tasks.find(({ kind }) => kind === 'unlisted');
+  return task && { count: task.count, text: wordsOf(task, migration) };
+}
+
+const stoppedRun = ({ runs = [] }: Parts): RunResult | undefined => runs.findLast(({ exitCode }) => exitCode !== 0);
+
+const isSigning = (run: RunResult): boolean => run.error?.code === 'approval-waiting';
+
+function missingSignatures(parts: Parts): readonly Task[] {
+  const run = stoppedRun(parts);
+  if (run === undefined || !isSigning(run)) return [];
+  return [newTask('signatures', { remarks: [`Run ${run.run} waits for signatures. ${run.error?.hint}`] })];
+}
+
+/** The document of a plan that waits for its confirmation. */
+export function planToConfirm(work: OpenMigration, parts: Parts, waitingFor: readonly Wait[] = []): MigrationDocument {
+  return documentOf({ ...work, options: { ...work.options, dryRun: true } }, parts, waitingFor).document;
+}
+
+function documentOf(
+  { migration, options, from, to, simulated, requests }: OpenMigration,
+  parts: Parts,
+  waitingFor: readonly Wait[],
+): Pick<MigrationResult, 'document' | 'exitCode'> {
+  const { stages = [], runs = [], check = null, ...rest } = parts;
+  const stopped = stoppedRun(parts);
+  const [state, exitCode] = stateOf(parts, waitingFor, options.dryRun);
+  const document = {
+    migration: migration.migration,
+    from: from.name,
+    to: to.name,
+    wave: options.wave ?? null,
+    simulated,
+    state,
+    stages,
+    runs: runs.map(summaryJson),
+    ...(requests.length > 0 && { requests }),
+    ...rest,
+    waitingFor,
+    check,
+    error: stopped === undefined || isSigning(stopped) ? undefined : stopped.error?.toRecord(),
+  };
+  return { document, exitCode };
+}
+
+/** The first of these decides: a run that has failed or paused, blocked keys, and work that waits for people. */
+function stateOf(
+  parts: Parts,
+  waitingFor: readonly Wait[],
+  isPlan: boolean,
+): readonly [state: MigrationDocument['state'], exitCode: number] {
+  const stopped = stoppedRun(parts);
+  if (stopped !== undefined && !isSigning(stopped))
+    return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
+  const isBlocked = parts.stages?.some(({ isLater, blocks, summary }) => !isLater && blocks.length + summary.block > 0);
+  if (isBlocked && !waitingFor.some(({ what }) => what === 'signatures')) return ['blocked', 3];
+  if (isPlan) return ['planned', 0];
+  return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
+}

@@ -1,0 +1,49 @@
+/** Runs the stages that the operator has confirmed, one after the other. */
+import { mkdir } from 'node:fs/promises';
+import type { Task } from '../standing/tasks.ts';
+import { fileError } from '../storage/write-file.ts';
+import type { RunResult } from '../workflows/engine.ts';
+import type { PlannedStages } from './planned-stages.ts';
+import { releaseKeys, runStage, type Stage, type Work } from './stage.ts';
+
+/** A run has not ended well, or a stage lacks the signatures in `tasks`. */
+interface Stop {
+  readonly tasks: readonly Task[];
+}
+
+/** Adds each run to `runs`. Returns null if the command can go on to its check. */
+export async function runStages(
+  work: Work,
+  planned: PlannedStages,
+  stages: readonly Stage[],
+  runs: RunResult[],
+): Promise<Stop | null> {
+  let mayCutOver: boolean | undefined;
+  for (const stage of stages) {
+    if (stage.name === 'cut-over') {
+      mayCutOver ??= await planned.canCutOver();
+      if (!mayCutOver) continue;
+    }
+    if (stage.input?.folder !== undefined) await makeFolders([stage.input.folder, work.migration.certificates]);
+    const { plan, result, signatures } = await runStage(
+      work,
+      stage,
+      planned.consentFor(stage),
+      planned.takeEarlierPlan(stage),
+    );
+    planned.update(stage, result === null ? plan : { ...plan, run: result.run });
+    if (signatures !== undefined) return { tasks: [signatures] };
+    if (result === null) continue;
+    runs.push(result);
+    releaseKeys(stage);
+    if (result.exitCode !== 0) return { tasks: [] };
+  }
+  return null;
+}
+
+async function makeFolders(folders: readonly string[]): Promise<void> {
+  for (const folder of folders)
+    await mkdir(folder, { recursive: true, mode: 0o755 }).catch((error: unknown) => {
+      throw fileError(error, `The folder ${folder} cannot be created`);
+    });
+}

@@ -1,0 +1,94 @@
+/** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
+import { locatorName } from '../keys/key-record.ts';
+import { isLostUse } from '../plan/highlights.ts';
+import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { Plan, PlanItem } from '../plan-model/model.ts';
+import { isConverting } from '../playbook/migration-file.ts';
+import type { StageDocument } from '../report/documents.ts';
+import { labelOf } from '../standing/open-objects.ts';
+import { NAMED_OBJECTS } from '../standing/open-work.ts';
+import { newTask, type Task, type TaskObject } from '../standing/tasks.ts';
+import { amountOf, type GivenConsents, willExpose } from './planned-stages.ts';
+import type { Stage } from './stage.ts';
+
+type Input = 'subject' | 'usage';
+
+export class StageTasks {
+  /** The keys that are blocked until the migration has an input, by `locatorName`. */
+  readonly #blocked = new Map<string, { readonly input: Input; readonly object: TaskObject }>();
+  readonly #usages = new Set<string>();
+  readonly #allowedLosses: readonly string[];
+  readonly #lost = new Set<string>();
+  #weakened = 0;
+
+  constructor(allowedLosses: readonly string[]) {
+    this.#allowedLosses = allowedLosses;
+  }
+
+  add({ name }: Stage, { head, items }: Plan): void {
+    for (const item of items) if (item.action === 'block') this.#addBlocked(item);
+    // No application uses the copies on the escrow device.
+    const differences = name === 'escrow' ? [] : (head.differences ?? []);
+    const losses = differences.filter((each) => isLostUse(each) && !this.#allowedLosses.includes(each.attribute));
+    for (const { attribute } of losses) this.#lost.add(attribute);
+    this.#weakened += Math.max(0, ...losses.map(({ count }) => count));
+  }
+
+  #addBlocked({ source, reason }: PlanItem): void {
+    if (source.kind !== 'key' || reason === null) return;
+    const usages = usagesToChoose(reason);
+    if (usages === undefined && !lacksSubject(reason)) return;
+    for (const usage of usages ?? []) this.#usages.add(usage);
+    const name = namedKey(source.record);
+    const object = { name, label: labelOf(name), hasArrived: false };
+    this.#blocked.set(locatorName(name), { input: usages === undefined ? 'subject' : 'usage', object });
+  }
+
+  /** Returns the input for which the key with this `locatorName` is blocked. */
+  inputFor(name: string): Input | undefined {
+    return this.#blocked.get(name)?.input;
+  }
+
+  get inputs(): readonly Task[] {
+    return (['subject', 'usage'] as const).flatMap((kind) => {
+      const objects = [...this.#blocked.values()].filter(({ input }) => input === kind).map(({ object }) => object);
+      if (objects.length === 0) return [];
+      const values = kind === 'usage' ? [...this.#usages] : [];
+      return newTask(kind, { count: objects.length, objects: objects.slice(0, NAMED_OBJECTS), values });
+    });
+  }
+
+  /** After the runs, the check names the uses that are really lost. */
+  get futureLosses(): readonly Task[] {
+    if (this.#lost.size === 0) return [];
+    return [newTask('uses', { isDue: false, count: this.#weakened, values: [...this.#lost] })];
+  }
+}
+
+const isOpen = ({ run, isLater, summary }: StageDocument): boolean =>
+  run === undefined && (isLater === true || summary.move > 0);
+
+export const exposingStages = (stages: readonly StageDocument[]): readonly StageDocument[] =>
+  stages.filter((stage) => isOpen(stage) && willExpose(stage));
+
+/** Returns the tasks of the stages that have not run, and that need an option which the operator has not given. */
+export function optionTasks(stages: readonly StageDocument[], given: GivenConsents): readonly Task[] {
+  const exposing = given.allowPlaintext ? [] : exposingStages(stages);
+  // A cut-over that was planned before its files has no results if the stage that converts them was blocked.
+  const isConverted = stages.some(({ stage, run, isLater }) => isConverting(stage) && (run !== undefined || isLater));
+  const committing = stages.filter(
+    (each) => each.stage === 'cut-over' && !given.cutOver && isOpen(each) && (each.summary.move > 0 || isConverted),
+  );
+  const tasks: Task[] = [];
+  if (exposing.length > 0) tasks.push(newTask('plaintext', amountsOf(exposing)));
+  if (committing.length > 0)
+    tasks.push(newTask('file-cut-over', { ...amountsOf(committing), isDue: exposing.length === 0 }));
+  return tasks;
+}
+
+function amountsOf(stages: readonly StageDocument[]): Pick<Task, 'count' | 'amounts'> {
+  const amounts: Record<string, number> = {};
+  for (const stage of stages) amounts[stage.noun] = (amounts[stage.noun] ?? 0) + amountOf(stage);
+  return { count: stages.reduce((sum, stage) => sum + amountOf(stage), 0), amounts };
+}

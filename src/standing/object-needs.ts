@@ -1,0 +1,196 @@
+/**
+ * Says which tasks one object needs. The gate names only the first need that is open, and that task is due. This file
+ * also foresees the later needs, so that people hear of them before the first key moves. It decides nothing: only the
+ * gate lets a key go.
+ */
+import {
+  canCopyObjects,
+  canReencryptFiles,
+  canSwitchOffKeys,
+  readsOnlyOwnFormat,
+} from '../device/migration-abilities.ts';
+import { canReadData } from '../keys/key-record.ts';
+import type { Objection } from '../ledger/entry.ts';
+import { FINDINGS } from '../ledger/gate/findings.ts';
+import { isAesCipher } from '../ledger/gate/needs/unlisted-data.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { ListedFile } from '../ledger/listed-files.ts';
+import { lacksCutOver } from '../plan-model/causes.ts';
+import { ROUTES } from '../playbook/shipped.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import type { OpenKey, OpenObject } from './open-objects.ts';
+import type { TaskKind } from './tasks.ts';
+
+export interface Context {
+  readonly ledger: Ledger;
+  readonly migration: FollowedMigration;
+  /** Set directly after `migrate` has done all that it can. An object that is left then needs a person. */
+  readonly attempt?: Attempt;
+}
+
+export interface Attempt {
+  /** True if a stage has not run only because its option is missing. */
+  readonly lacksOption: boolean;
+}
+
+export interface Need {
+  readonly kind: TaskKind;
+  readonly isDue: boolean;
+  /** The number of listed files, if the need is about them and not about the object itself. */
+  readonly files?: number;
+}
+
+/** Nothing can be foreseen for an object with one of these tasks. */
+const DEAD_ENDS: readonly TaskKind[] = ['decision', 'simulated', 'new-versions', 'unlisted-versions'];
+
+export function needsOf(object: OpenObject, context: Context): readonly Need[] {
+  const files = object.key === undefined ? NO_FILES : filesOf(object.key, context);
+  const due = object.obstacle ?? dueTask(object, files, context);
+  if (due !== null && DEAD_ENDS.includes(due)) return [{ kind: due, isDue: true }];
+  const foreseen = [
+    ...needsBeforeArrival(object, context),
+    ...fileNeeds(object, files),
+    ...statementNeeds(object, files, context),
+  ];
+  // After an attempt, the plans of the stages say which of these needs are due.
+  const others = foreseen
+    .filter(({ kind }) => kind !== due)
+    .map((need) => (context.attempt === undefined ? need : { ...need, isDue: false }));
+  return due === null ? others : [{ kind: due, isDue: true }, ...others];
+}
+
+/** Returns null if the object waits for its files. */
+function dueTask(object: OpenObject, files: Files, context: Context): TaskKind | null {
+  const { objection } = object;
+  if (objection === null) return files.ready.length > 0 ? null : 'compare';
+  const { choices } = context.migration;
+  const isTried = context.attempt !== undefined;
+  if (objection.finding === 'unread-data') return taskOfFiles(files, context);
+  const { wait } = FINDINGS[objection.finding];
+  switch (wait) {
+    case 'move':
+      return isTried || choices.whyLeft(object.name) !== null ? 'decision' : 'move';
+    case 'service':
+      if (choices.escrow === undefined) return 'escrow-device';
+      return isTried ? 'decision' : 'escrow';
+    case 'uses':
+      if (objection.lost === undefined) return 'decision';
+      return !isTried && objection.lost.every((use) => choices.allowedLosses?.includes(use)) ? 'compare' : 'uses';
+    case 'data':
+      return object.key === undefined ? 'decision' : taskOfData(object.key, objection, files, context);
+    // Without a default, the compiler points here when findings.ts gets a new kind of wait.
+    case 'certificates':
+    case 'format':
+    case 'trust':
+    case 'escrow':
+    case 'simulated':
+    case 'decision':
+      return wait;
+    case null:
+      return 'compare';
+  }
+}
+
+function taskOfData(key: OpenKey, objection: Objection, files: Files, context: Context): TaskKind | null {
+  const data = context.ledger.openDataOf(key.entry);
+  const areInPlace = objection.file === undefined && data?.files.every(({ place }) => place === 'in-place') === true;
+  if (areInPlace && data.elsewhere === null) return 'data';
+  if (lacksCutOver(objection.reason) && files.ready.length === 0) return 'cut-over';
+  // Without a reason, the objection comes from the ledger, which has the statement and lacks the cut-over.
+  if (areInPlace && objection.reason === '') return 'cut-over';
+  return taskOfFiles(files, context);
+}
+
+function taskOfFiles({ old, exposed, ready }: Files, { attempt }: Context): TaskKind | null {
+  if (attempt !== undefined) return attempt.lacksOption ? null : 'decision';
+  if (old.length + ready.length === 0) return 'decision';
+  return exposed.length === 0 && old.length > 0 ? 'move' : null;
+}
+
+/** The listed files of a key that `migrate` must still process. */
+interface Files {
+  /** Only the old key reads them. */
+  readonly old: readonly ListedFile[];
+  /** Those of the old files that will pass through this computer in plaintext. */
+  readonly exposed: readonly ListedFile[];
+  /** Their results lie beside them. */
+  readonly ready: readonly ListedFile[];
+  readonly hasAny: boolean;
+}
+
+const NO_FILES: Files = { old: [], exposed: [], ready: [], hasAny: false };
+
+function filesOf({ view, isReplaced }: OpenKey, { ledger, migration }: Context): Files {
+  if (!ledger.namesFiles) return NO_FILES;
+  const { from, to, manifests } = migration;
+  const all = ledger.filesOf(view);
+  const isConverted = (file: ListedFile): boolean =>
+    (isReplaced || readsOnlyOwnFormat(from, to)) &&
+    manifests.includes(file.manifest ?? '') &&
+    (ledger.isDataKey(file) || canReencryptFiles(from, to));
+  const old = all.filter((file) => file.place === 'old' && isConverted(file));
+  const canUnwrap = view.uses.includes('unwrap') || Boolean(migration.choices.inputs.allow_unwrap);
+  const staysInside = (file: ListedFile): boolean =>
+    ledger.isDataKey(file) && canReencryptFiles(from, to) && canUnwrap && KEY_WRAPS.test(file.algorithm);
+  return {
+    old,
+    exposed: old.filter((file) => !staysInside(file)),
+    ready: all.filter(({ place }) => place === 'ready'),
+    hasAny: all.length > 0,
+  };
+}
+
+/**
+ * Nearly every HSM unwraps keys with AES key wrap and with RSA. A row without an algorithm is a CMS message, which uses
+ * RSA. Only the plan of the stage knows for sure, and it needs the successor.
+ */
+const KEY_WRAPS = /^(aes-kw|rsa-|$)/;
+
+function* needsBeforeArrival({ name, key, hasArrived }: OpenObject, { migration }: Context): Iterable<Need> {
+  const { from, to, choices } = migration;
+  if (hasArrived) return;
+  if (name.class === 'data' && canCopyObjects(from, to)) yield { kind: 'plaintext', isDue: true };
+  if (key === undefined) return;
+  if (key.isReplaced) {
+    const writesRequest = name.class === 'private' && key.view.uses.includes('sign');
+    if (writesRequest && key.isCertified === false && !choices.inputs.subject) yield { kind: 'subject', isDue: true };
+    return;
+  }
+  const route = ROUTES.find((each) => each.exposes && each.from === from.adapter && each.to === to.adapter);
+  if (route?.exposes === name.class) yield { kind: 'plaintext', isDue: true };
+  if (to.adapter === 'kms' && choices.escrow === undefined) yield { kind: 'escrow-device', isDue: false };
+}
+
+function* fileNeeds({ key, hasArrived }: OpenObject, { old, exposed, ready }: Files): Iterable<Need> {
+  // A later version has the files of its key, which must count once.
+  const isCounted = key?.view.versionOf === undefined;
+  const numberOf = (files: readonly ListedFile[]): number => (isCounted ? files.length : 0);
+  if (exposed.length > 0) yield { kind: 'plaintext', isDue: hasArrived, files: numberOf(exposed) };
+  if (old.length + ready.length > 0)
+    yield { kind: 'file-cut-over', isDue: ready.length > 0, files: numberOf(old) + numberOf(ready) };
+}
+
+function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, context: Context): Iterable<Need> {
+  if (key === undefined) return;
+  const { ledger, migration } = context;
+  const { from, to, choices } = migration;
+  const { view, entry } = key;
+  const later = (kind: TaskKind): Need => ({ kind, isDue: false });
+  if (!key.isReplaced) {
+    // An exportable copy on the escrow device can read the old data too.
+    const lacksReader = readsOnlyOwnFormat(from, to) && choices.escrow === undefined;
+    if (lacksReader && isAesCipher(view.locator.type, view.uses) && ledger.statementOf(view) === null)
+      yield later('format');
+    return;
+  }
+  if (name.class === 'private' && key.isCertified === true && !hasArrived) yield later('certificates');
+  if (isTrusted(key) && choices.trustIn(name).length === 0) yield later('trust');
+  if (!canReadData(view.locator.class, view.uses)) return;
+  if (ledger.statementOf(view) === null) yield later('data');
+  const lacksCutOver = hasArrived && entry !== undefined ? ledger.awaitsCutOver(entry) : !canSwitchOffKeys(from);
+  if (lacksCutOver && !files.hasAny) yield later('cut-over');
+}
+
+/** Verifiers of a key that a CA has certified trust the CA, and not the key. */
+const isTrusted = ({ view, isCertified, isTrustAnchor }: OpenKey): boolean =>
+  view.locator.class === 'private' && view.uses.includes('sign') && (isCertified !== true || isTrustAnchor);

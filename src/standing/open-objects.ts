@@ -1,0 +1,134 @@
+/**
+ * Lists the objects for which the old device is still needed. A check, the ledger and a survey know different things
+ * about them, and this file gives all three one form.
+ */
+import type { Versioned } from '../keys/key-name.ts';
+import { type Locator, labelText } from '../keys/key-record.ts';
+import type { KeyEntry, KeyView, ObjectEntry, Objection } from '../ledger/entry.ts';
+import type { Finding } from '../ledger/gate/findings.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { CheckResult, ListedObject } from '../ledger/records.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import type { Place, PlacedKey, Places } from './places.ts';
+import type { TaskKind, TaskObject } from './tasks.ts';
+
+export interface OpenKey {
+  readonly view: Pick<KeyView, 'locator' | 'kcv' | 'uses' | 'versionOf' | 'versions'>;
+  readonly entry: KeyEntry | undefined;
+  /** True if the key has a successor, or will get one. */
+  readonly isReplaced: boolean;
+  /** Undefined if nobody has looked for a certificate. */
+  readonly isCertified: boolean | undefined;
+  /** True if the key has a CA certificate or a self-signed one. */
+  readonly isTrustAnchor: boolean;
+}
+
+export interface OpenObject extends TaskObject {
+  /** Null if only a new check can say whether the object is still needed. */
+  readonly objection: Objection | null;
+  /** The task for which the stage of the object has waited, if `migrate` knows that. */
+  readonly obstacle?: TaskKind | undefined;
+  /** Absent for other objects, and for keys of which only the name is known. */
+  readonly key?: OpenKey;
+}
+
+export const objectionOf = (finding: Finding): Objection => ({ finding, reason: '' });
+
+export const ONLY_HERE = objectionOf('only-here');
+
+export const labelOf = ({ label, id }: Pick<Locator, 'label' | 'id'>): string =>
+  (labelText(label) ?? label) || `id ${id}`;
+
+export const nameOfObject = (object: ListedObject): TaskObject['name'] =>
+  'key' in object ? namedKey(object.key) : { ...object.other, class: object.other.kind };
+
+function otherObject(other: ObjectEntry['object'], objection: Objection): OpenObject {
+  return { name: nameOfObject({ other }), label: other.name, hasArrived: false, objection };
+}
+
+/** For an object that a check has just found to be needed. */
+export function checkedObject(object: ListedObject & { readonly result: CheckResult }, ledger: Ledger): OpenObject {
+  const { result } = object;
+  if ('other' in object) return otherObject(object.other, result);
+  const { key: view, isCertified, isTrustAnchor = false } = object;
+  const entry = ledger.find(view);
+  const arrival = entry?.arrival;
+  const isReplaced = arrival === undefined ? !view.exportable : arrival.kind === 'successor';
+  return {
+    name: namedKey(view),
+    label: labelOf(view.locator),
+    hasArrived: arrival !== undefined,
+    objection: result,
+    key: { view, entry, isReplaced, isCertified, isTrustAnchor },
+  };
+}
+
+/** `seenKeys` are the keys that the old device has now, if the command has read them. */
+export function* recordedObjects(
+  ledger: Ledger,
+  places: Places,
+  { old }: FollowedMigration,
+  seenKeys: readonly (Locator & Versioned)[] = [],
+): Iterable<OpenObject> {
+  if (old === undefined) return;
+  const { serial } = old.device;
+  for (const key of places.keys)
+    if (isUndecided(key, serial) && !isSettled(key, ledger)) yield recordedKey(key, ledger);
+  for (const { entry, place } of places.objects)
+    if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);
+  for (const locator of seenKeys)
+    if (ledger.isCounted(locator) && ledger.find({ locator }) === undefined)
+      yield { name: locator, label: labelOf(locator), hasArrived: false, objection: ONLY_HERE };
+}
+
+/** Returns the keys of the migration that need nothing but their retirement. */
+export function settledKeys(ledger: Ledger, places: Places, { old, choices }: FollowedMigration): readonly KeyEntry[] {
+  const isChosen = ({ entry }: PlacedKey): boolean =>
+    choices.whyLeft(namedKey(entry)) === null && choices.waveOf(namedKey(entry)) !== undefined;
+  return places.keys
+    .filter((key) => isUndecided(key, old?.device.serial) && isSettled(key, ledger) && isChosen(key))
+    .map(({ entry }) => entry);
+}
+
+const isUndecided = ({ entry }: PlacedKey, serial: string | undefined): boolean =>
+  entry.locator.serial === serial && entry.destroyed === undefined && entry.decision === undefined;
+
+const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
+
+function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger): boolean {
+  if (arrival === null || !FINISHED.includes(place) || entry.objection !== undefined) return false;
+  const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
+  const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;
+  return isCompared && !ledger.filesOf(entry).some((file) => file.place === 'ready');
+}
+
+function recordedKey(placed: PlacedKey, ledger: Ledger): OpenObject {
+  const { entry, arrival } = placed;
+  const isReplaced = arrival === null ? !entry.exportable : arrival === 'replaced';
+  const { isCertified, isTrustAnchor = false } = entry;
+  return {
+    name: namedKey(entry),
+    label: labelOf(entry.locator),
+    hasArrived: arrival !== null,
+    objection: recordedObjection(placed, ledger),
+    key: { view: entry, entry, isReplaced, isCertified, isTrustAnchor },
+  };
+}
+
+/** The ledger follows runs and edits, so it knows these needs without a check. */
+const FINDING_OF_PLACE: Readonly<Partial<Record<Place, Objection>>> = {
+  uncertified: objectionOf('uncertified'),
+  openData: objectionOf('open-data'),
+  openTrust: objectionOf('open-trust'),
+  otherFormat: objectionOf('other-format'),
+};
+
+function recordedObjection({ entry, place, arrival }: PlacedKey, ledger: Ledger): Objection | null {
+  const { objection } = entry;
+  const isCertifiedSince = objection?.finding === 'uncertified' && place !== 'uncertified';
+  if (objection !== undefined && !isCertifiedSince) return objection;
+  const isStatedSince = !entry.hasAmbiguousName && ledger.trustIn(namedKey(entry)).length > 0;
+  if (place === 'openTrust' && isStatedSince) return null;
+  return FINDING_OF_PLACE[place] ?? (arrival === null ? ONLY_HERE : null);
+}

@@ -1,0 +1,94 @@
+/** Collects the needs of all open objects into the tasks of a migration. */
+import { type Context, type Need, needsOf } from './object-needs.ts';
+import type { OpenObject } from './open-objects.ts';
+import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
+
+export interface OpenWork {
+  /** They have no edits and no commands yet; see remedies.ts. */
+  readonly tasks: readonly Task[];
+  /**
+   * The kinds of tasks that are due in each wave with open objects, by the name of the wave in lower case. Objects
+   * without a wave have the empty name.
+   */
+  readonly waves: ReadonlyMap<string, ReadonlySet<TaskKind>>;
+}
+
+/** A screen names three objects of a task, and the block for `trust` has a line for each of this many keys. */
+export const NAMED_OBJECTS = 20;
+
+/** Each task keeps the first `limit` of its objects, sorted by label. */
+export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limit = NAMED_OBJECTS): OpenWork {
+  const { choices, rollbacks } = context.migration;
+  const tallies = new Map<TaskKind, Tally>();
+  const waves = new Map<string, Set<TaskKind>>();
+  const count = (object: OpenObject, need: Need): void => {
+    const tally = tallies.get(need.kind) ?? new Tally(limit);
+    tallies.set(need.kind, tally);
+    tally.add(object, need);
+  };
+  for (const object of objects) {
+    // The caller of an attempt has chosen the objects, with the list that its stages have used.
+    const wave = context.attempt === undefined ? choices.waveOf(object.name)?.toLowerCase() : '';
+    if (wave === undefined) {
+      count(object, { kind: choices.whyLeft(object.name) === null ? 'unlisted' : 'decision', isDue: true });
+      continue;
+    }
+    const due = waves.get(wave) ?? new Set<TaskKind>();
+    waves.set(wave, due);
+    for (const need of needsOf(object, context)) {
+      count(object, need);
+      if (need.isDue) due.add(need.kind);
+    }
+  }
+  const tasks = [...tallies].map(([kind, tally]) => tally.taskOf(kind));
+  if (rollbacks.length === 0 || !tallies.has('uses')) return { tasks: mergeTasks([], tasks), waves };
+  // On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss.
+  const others = tasks.filter(({ kind }) => kind !== 'uses');
+  return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
+}
+
+class Tally {
+  readonly #limit: number;
+  readonly #objects: TaskObject[] = [];
+  readonly #amounts: Record<string, number> = {};
+  readonly #lost = new Set<string>();
+  #count = 0;
+  #isDue = false;
+  #example = { label: '', reason: '' };
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  add({ name, label, hasArrived, objection, key }: OpenObject, { isDue, files }: Need): void {
+    const isTelling = objection !== null && objection.finding !== 'only-here';
+    if (isTelling && this.#example.reason === '') this.#example = { label, reason: objection.reason };
+    this.#count += 1;
+    this.#isDue ||= isDue;
+    this.#objects.push({ name, label, hasArrived });
+    if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
+    const noun = files !== undefined ? 'file' : key === undefined ? 'object' : 'key';
+    this.#amounts[noun] = (this.#amounts[noun] ?? 0) + (files ?? 1);
+    for (const use of objection?.lost ?? []) this.#lost.add(use);
+  }
+
+  /** A check, a survey and the ledger have different orders, and all screens should name the same objects. */
+  #keepFirst(): void {
+    this.#objects.sort((one, other) => Number(one.label > other.label) - Number(one.label < other.label));
+    this.#objects.splice(this.#limit);
+  }
+
+  taskOf(kind: TaskKind): Task {
+    this.#keepFirst();
+    const hasReason = kind === 'decision' && this.#example.reason !== '';
+    const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
+    return newTask(kind, {
+      isDue: this.#isDue,
+      count: this.#count,
+      objects: this.#objects,
+      amounts: this.#amounts,
+      values: kind === 'uses' ? [...this.#lost] : [],
+      remarks: hasReason ? [remark] : [],
+    });
+  }
+}

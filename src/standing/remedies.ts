@@ -1,0 +1,105 @@
+/** Gives each task the lines for `migration.yaml` and the command that settle it. */
+import { canReencryptFiles } from '../device/migration-abilities.ts';
+import { quoted } from '../encoding/shell-word.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { orError } from '../errors/or-error.ts';
+import { labelText } from '../keys/key-record.ts';
+import { type Addition, editOf, type MigrationEdit } from '../playbook/migration-edit.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import { NAMED_OBJECTS } from './open-work.ts';
+import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
+
+/** Tells how the operator calls `migrate`. */
+export interface Invocation {
+  readonly wave?: string | undefined;
+  /** The path of the plan file that the command has run. */
+  readonly planFile?: string | undefined;
+}
+
+export const withWave = (command: string, wave: string | undefined): string =>
+  wave ? `${command} --wave ${quoted(wave)}` : command;
+
+/** Returns the arguments that repeat the command. */
+export function migrateCommand({ wave, planFile }: Invocation): string {
+  if (planFile === undefined) return withWave('migrate', wave);
+  return `migrate ${quoted(planFile.startsWith('-') ? `./${planFile}` : planFile)}`;
+}
+
+export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {
+  return tasks.map((task) => ({ ...task, edit: additionsFor(task, migration), ...commandFor(task, how) }));
+}
+
+/** The words of these tasks say how to go on. */
+const WITHOUT_COMMAND: readonly TaskKind[] = ['signatures', 'simulated', 'too-early', 'last-statement'];
+
+function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
+  const { option, isStatement } = TASK_KINDS[kind];
+  if (!isDue || WITHOUT_COMMAND.includes(kind)) return { command: null };
+  if (kind === 'way-back') return { command: `rollback ${values[0]}` };
+  if (option !== undefined) return { command: `${migrateCommand(how)} --${option}` };
+  if (how.planFile === undefined) return { command: migrateCommand(how) };
+  // A plan file does only what it has promised, and a new input may outdate it.
+  if (isStatement) return { command: 'check' };
+  return { command: `${withWave('migrate', how.wave)} --out FILE`, needsNewPlan: true };
+}
+
+const ELSEWHERE: Addition = { section: 'inputs', name: 'elsewhere', value: '"nothing else, says NAME"' };
+
+/** A statement is offered only for keys that have arrived, because it cannot be true before. */
+function additionsFor(task: Task, migration: FollowedMigration): readonly Addition[] {
+  const { from, to, choices, manifests } = migration;
+  const arrived = task.objects.filter(({ hasArrived }) => hasArrived);
+  switch (task.kind) {
+    case 'escrow-device':
+      return [{ name: 'escrow', value: 'DEVICE', isChoice: true, comment: 'a second HSM of the devices file' }];
+    case 'subject':
+      return [{ section: 'inputs', name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' }];
+    case 'usage':
+      return task.values.map((value) => ({ section: 'inputs', name: 'usage', value, isChoice: true }));
+    case 'uses': {
+      const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...task.values])].join(','));
+      return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];
+    }
+    case 'data':
+    case 'format': {
+      const [name, value] = canReencryptFiles(from, to) ? ['data', 'data/files.csv'] : ['deks', 'deks.csv'];
+      const manifest = { name, value, isChoice: true, comment: 'your manifest, if there is such data' };
+      return [...(manifests.length === 0 ? [manifest] : []), ...(task.isDue || arrived.length > 0 ? [ELSEWHERE] : [])];
+    }
+    case 'last-statement':
+      return [ELSEWHERE];
+    case 'trust':
+      return arrived.slice(0, NAMED_OBJECTS).flatMap((key) => trustEntry(key, task, migration));
+    default:
+      return [];
+  }
+}
+
+/** Each key gets a line of its own, because people must think about each. */
+function trustEntry({ name }: TaskObject, { objects }: Task, { choices }: FollowedMigration): readonly Addition[] {
+  const isLabelShared = objects.some((other) => other.name !== name && other.name.label === name.label);
+  // If a statement names the key already, its name fits other keys too.
+  const needsId = isLabelShared || choices.trustIn(name).length > 0;
+  const label = labelText(name.label) ?? '';
+  const text = needsId ? name.id || label : label || name.id;
+  return text === ''
+    ? []
+    : [{ section: 'trust', value: `{ keys: [${inQuotes(text)}], statement: "REASON, says NAME" }` }];
+}
+
+/** YAML reads these escapes too. Terminals and migration.yaml do not accept the invisible characters themselves. */
+const inQuotes = (text: string): string =>
+  JSON.stringify(text).replace(
+    /[\p{Cc}\p{Zl}\p{Zp}\u00a0\u00ad\u061c\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/gu,
+    (character) => {
+      return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+    },
+  );
+
+/** Returns the one block that has the lines of all tasks, or undefined if they have none. */
+export function blockOf(tasks: readonly Task[], { file }: FollowedMigration): MigrationEdit | undefined {
+  const additions = new Map(tasks.flatMap(({ edit }) => edit).map((addition) => [JSON.stringify(addition), addition]));
+  const edit = orError(() => editOf(file, [...additions.values()]));
+  // The next command reports a file that cannot be read.
+  return edit instanceof KeyferryError ? undefined : edit;
+}

@@ -1,0 +1,63 @@
+/** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
+import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
+import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
+import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+
+export type RetirementStep = 1 | 2 | 3;
+
+export class RetirementSteps {
+  readonly #ledger: Ledger;
+  /** Public keys encrypt too, so these private keys need step 1 even if they only decrypt. */
+  readonly #withEncryptingHalf = new Set<KeyEntry>();
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+    for (const half of ledger.keys()) {
+      if (half.locator.class !== 'public' || !encrypts(usesNow(half))) continue;
+      const owner = ledger.privateKeyOf(half.locator);
+      if (owner !== undefined && !owner.isSwitchedOff) this.#withEncryptingHalf.add(owner);
+    }
+  }
+
+  /** Goes by the ledger alone. */
+  of(entry: KeyEntry): RetirementStep {
+    const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
+    return isUnseen ? 1 : this.#stepOf(usesNow(entry), entry);
+  }
+
+  /** For a key that was read from its device a moment ago. */
+  ofSeen(key: KeyView): RetirementStep {
+    return this.#stepOf(key.uses, this.#ledger.find(key));
+  }
+
+  #stepOf(uses: readonly Usage[], entry: KeyEntry | undefined): RetirementStep {
+    if (encrypts(uses) || (entry !== undefined && this.#withEncryptingHalf.has(entry))) return 1;
+    return uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
+  }
+}
+
+const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
+
+/** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
+function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {
+  const among = (group: readonly Usage[], step: SwitchOff | undefined): readonly Usage[] => {
+    const isNewer = step !== undefined && step.at >= seenAt;
+    if (isNewer && isOff(step)) return [];
+    return (isNewer ? uses : lastUses).filter((use) => group.includes(use));
+  };
+  return [...among(ENCRYPTING, encryption), ...among(DECRYPTING, decryption)];
+}
+
+/**
+ * Returns when the last of these keys may be destroyed, in milliseconds since the epoch. Returns undefined if none is
+ * switched off, or if the number of days is unknown. The playbook of step 3 checks each key itself.
+ */
+export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefined): number | undefined {
+  let since: number | undefined;
+  for (const key of keys) {
+    const at = key.destroyed === undefined ? retirementOf(key)?.at : undefined;
+    if (at !== undefined) since = Math.max(since ?? at, at);
+  }
+  return since === undefined || days === undefined ? undefined : since + days * DAY_MS;
+}

@@ -1,0 +1,63 @@
+/**
+ * Says where a migration stands: which tasks are open, and which command comes next. It goes by the ledger and the files
+ * of the migration, and reads no device, so all commands and pages agree.
+ */
+import { resolve } from 'node:path';
+import { quoted } from '../encoding/shell-word.ts';
+import type { Versioned } from '../keys/key-name.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { KeyEntry, KeyView } from '../ledger/entry.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
+import { labelOf, recordedObjects, settledKeys } from './open-objects.ts';
+import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
+import { type Places, placesIn } from './places.ts';
+import { withRemedies } from './remedies.ts';
+import { mergeTasks, newTask, type Task } from './tasks.ts';
+
+export interface Standing {
+  readonly migration: FollowedMigration;
+  readonly tasks: readonly Task[];
+  readonly next: NextCommand;
+}
+
+export interface StandingOptions extends Progress {
+  /** The keys that the old device has now, if the command has read them. */
+  readonly keys?: readonly (Locator & Versioned)[];
+  readonly places?: Places;
+  /** If true, each task has all its objects. */
+  readonly namesAll?: boolean;
+}
+
+export function standingOf(known: KnownRuns, migration: FollowedMigration, options: StandingOptions = {}): Standing {
+  const { ledger } = known;
+  const { places = placesIn(ledger), keys, namesAll } = options;
+  const limit = namesAll ? Number.POSITIVE_INFINITY : NAMED_OBJECTS;
+  const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), { ledger, migration }, limit);
+  const settled = settledKeys(ledger, places, migration);
+  const next = nextOfMigration({ known, migration, waves, settled }, options);
+  const { choices } = migration;
+  const lacksStatement = (key: KeyEntry): boolean =>
+    (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
+  const all = mergeTasks(tasks, lastStatement(next.step === 3 ? settled.filter(lacksStatement) : []));
+  return { migration, tasks: withRemedies(all, migration, { wave: next.wave }), next };
+}
+
+/** Step 3 asks for the statement about other data, even if every key has a copy. `unstated` are the keys without one. */
+export function lastStatement(
+  unstated: readonly Pick<KeyView, 'locator' | 'versionOf' | 'versions'>[],
+): readonly Task[] {
+  if (unstated.length === 0) return [];
+  const names = unstated.slice(0, NAMED_OBJECTS).map(namedKey);
+  const objects = names.map((name) => ({ name, label: labelOf(name), hasArrived: true }));
+  return [newTask('last-statement', { count: unstated.length, objects })];
+}
+
+/** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */
+export function nextArguments({ migration: { file }, next: { command } }: Standing, folder = '.'): string | null {
+  const isFound = resolve(file) === resolve(folder, 'migration.yaml');
+  const takesFile = /^(migrate|retire|check)\b/.test(command ?? '');
+  return takesFile && !isFound ? `${command} -m ${quoted(file)}` : command;
+}

@@ -1,0 +1,144 @@
+/** Puts a task into words. All screens, pages and documents use these sentences. */
+import { relative } from 'node:path';
+import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { quantity } from '../encoding/quantities.ts';
+import { usersIn } from '../keys/allowed-losses.ts';
+import { returnAdvice } from '../ledger/way-back.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import { NAMED_OBJECTS } from './open-work.ts';
+import type { Task, TaskKind } from './tasks.ts';
+
+const EXAMPLES = 3;
+
+export const here = (path: string): string => relative('.', path) || '.';
+
+/** Returns for example `4 keys (a, b, c, …)`. */
+function which({ count, objects }: Task, noun: string): string {
+  const labels = objects.slice(0, EXAMPLES).map(({ label }) => label);
+  if (labels.length === 0) return quantity(count, noun);
+  return `${quantity(count, noun)} (${labels.join(', ')}${count > labels.length ? ', …' : ''})`;
+}
+
+const oldKeys = (task: Task): string =>
+  which(task, task.objects.every(({ hasArrived }) => hasArrived) ? 'replaced key' : 'old key');
+
+const amountOf = ({ amounts }: Task): string =>
+  Object.entries(amounts)
+    .filter(([, many]) => many > 0)
+    .map(([noun, many]) => quantity(many, noun))
+    .join(' and ');
+
+const them = ({ count }: Task): string => (count === 1 ? 'it' : 'them');
+
+type Words = (task: Task, migration: FollowedMigration) => string;
+
+const WORDS: Readonly<Record<TaskKind, Words>> = {
+  'way-back': ({ values }) => returnAdvice(values),
+  'escrow-device': escrowDevice,
+  subject: (task) => `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate.`,
+  usage: (task) =>
+    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
+  uses: lostUses,
+  signatures: () => '',
+  move: (task, { to }) => `${which(task, 'object')} must still be brought to ${to.name}, which migrate does.`,
+  plaintext: (task) =>
+    `${amountOf(task)} must pass through this computer in plaintext. Allow that with --allow-plaintext.`,
+  escrow: (task, { choices }) =>
+    `${choices.escrow} has no exportable copy of ${which(task, 'key')}. migrate makes such copies, so correct what it blocks.`,
+  'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
+  'unlisted-versions': (task, { from }) =>
+    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under leave.`,
+  simulated: (task, { from, to }) =>
+    `${from.name} is still needed for ${which(task, 'object')}, because ${to.name} is simulated. Only a real device can take the place of ${from.name}.`,
+  decision: (task, { from }) => `${from.name} is still needed for ${which(task, 'object')}.`,
+  certificates,
+  'file-cut-over': (task, { to }) =>
+    `When the applications change to ${to.name}, put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
+  data: (task, migration) => `Data may still need ${oldKeys(task)}. ${waysForData(migration)}`,
+  format: otherFormat,
+  trust,
+  'cut-over': (task, { from, to }) =>
+    `Applications can still encrypt with ${oldKeys(task)}, because keyferry cannot switch off keys on ${from.name}. When they have changed to ${to.name}, confirm that with --cut-over.`,
+  compare: (task) => `No check has seen ${which(task, 'object')} since the last run or edit. migrate ends with one.`,
+  unlisted,
+  'not-retired': (task, { from }) =>
+    `${from.name} is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
+  'too-early': () => '',
+  'last-statement': (task, migration) =>
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it with elsewhere.${columnFor('elsewhere', migration)}`,
+  destruction: () =>
+    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement elsewhere.',
+};
+
+export function wordsOf(task: Task, migration: FollowedMigration): string {
+  const closing = task.kind === 'decision' ? waysForDecision(migration) : '';
+  return [WORDS[task.kind](task, migration), ...task.remarks, closing].filter(Boolean).join(' ');
+}
+
+const versions = (task: Task, device: string): string =>
+  which(task, 'version').replace(' (', ` that only ${device} has (`);
+
+function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
+  const backup = canSwitchOffKeys(from) ? ' A backup that another HSM has tried is enough too (hsm-backup).' : '';
+  return `Name a second HSM under escrow. It gets exportable copies of ${which(task, 'key')}, because ${to.name} may need their material again.${backup}`;
+}
+
+function lostUses(task: Task): string {
+  const sharing =
+    usersIn(task.values).length === 0
+      ? ''
+      : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
+  const lack = task.isDue ? 'lack' : 'will lack';
+  return `The new keys for ${which(task, 'key')} ${lack} ${task.values.join(', ')}.${sharing} If no application needs that, accept it with allow_lost.`;
+}
+
+function certificates(task: Task, { choices }: FollowedMigration): string {
+  const need = task.isDue
+    ? `No certificate yet for ${oldKeys(task)}.`
+    : `The successors of ${which(task, 'key pair')} will need certificates.`;
+  return `${need} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
+}
+
+function otherFormat(task: Task, migration: FollowedMigration): string {
+  const { from, to } = migration;
+  const keys = which(task, task.isDue ? 'moved key' : 'key');
+  const ways = task.isDue
+    ? waysForData(migration)
+    : 'An escrow copy settles that, and so does the statement elsewhere.';
+  return `Data may still need ${keys}, because ${to.name} cannot decrypt what ${from.name} has encrypted. ${ways}`;
+}
+
+function waysForData(migration: FollowedMigration): string {
+  const { from, to, manifests } = migration;
+  const column = columnFor('elsewhere', migration);
+  if (manifests.length > 0) {
+    const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
+    return `If ${lists} all of it, say so with elsewhere.${column}`;
+  }
+  const listing = canReencryptFiles(from, to)
+    ? 'that data in a manifest under data'
+    : 'its data keys (DEKs) in a manifest under deks';
+  return `List ${listing}. Then say with elsewhere that there is no other data.${column}`;
+}
+
+const columnFor = (column: string, { choices }: FollowedMigration): string =>
+  choices.keys === undefined ? '' : ` For single keys, use the column ${column} of ${here(choices.keys)}.`;
+
+function trust(task: Task, migration: FollowedMigration): string {
+  const limit =
+    task.count > NAMED_OBJECTS && task.edit.length > 0
+      ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
+      : '';
+  return `Verifiers may still need signatures of ${oldKeys(task)}. When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${limit}`;
+}
+
+const leaveList = ({ choices, file }: FollowedMigration): string =>
+  choices.leave === undefined ? `a list under leave in ${file}` : here(choices.leave);
+
+const waysForDecision = (migration: FollowedMigration): string =>
+  `To leave an object behind, give it a row in ${leaveList(migration)}. keyferry check has the reasons.`;
+
+function unlisted(task: Task, migration: FollowedMigration): string {
+  const { from, choices } = migration;
+  return `${from.name} is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it a row in ${leaveList(migration)}.`;
+}

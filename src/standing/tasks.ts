@@ -1,0 +1,106 @@
+/** The open work of a migration as data: what is left, for which objects, who must act, and what settles it. */
+import type { NamedObject } from '../plan-model/key-list.ts';
+import type { Addition } from '../playbook/migration-edit.ts';
+
+/** `keyferry` needs nobody: the next command does the task. */
+export type Actor = 'keyferry' | 'operator' | 'owners' | 'certificate-authority' | 'approvers';
+
+export type ConsentOption = 'allow-plaintext' | 'cut-over';
+
+interface Kind {
+  readonly who: Actor;
+  /** The option of `migrate` that settles the task. */
+  readonly option?: ConsentOption;
+  /** True if a line in the migration is enough, so that no further run is needed. */
+  readonly isStatement?: true;
+}
+
+/** Every list of tasks has this order, in which people can do them. */
+const KINDS = {
+  'way-back': { who: 'operator' },
+  'escrow-device': { who: 'operator' },
+  subject: { who: 'operator' },
+  usage: { who: 'owners' },
+  uses: { who: 'owners', isStatement: true },
+  signatures: { who: 'approvers' },
+  move: { who: 'keyferry' },
+  plaintext: { who: 'operator', option: 'allow-plaintext' },
+  escrow: { who: 'operator' },
+  'new-versions': { who: 'operator' },
+  'unlisted-versions': { who: 'operator' },
+  simulated: { who: 'operator' },
+  decision: { who: 'owners' },
+  certificates: { who: 'certificate-authority' },
+  'file-cut-over': { who: 'operator', option: 'cut-over' },
+  data: { who: 'owners', isStatement: true },
+  format: { who: 'owners', isStatement: true },
+  trust: { who: 'owners', isStatement: true },
+  'cut-over': { who: 'operator', option: 'cut-over' },
+  compare: { who: 'keyferry' },
+  unlisted: { who: 'owners' },
+  'not-retired': { who: 'operator' },
+  'too-early': { who: 'operator' },
+  'last-statement': { who: 'owners', isStatement: true },
+  destruction: { who: 'approvers' },
+} as const satisfies Readonly<Record<string, Kind>>;
+
+export type TaskKind = keyof typeof KINDS;
+export const TASK_KINDS: Readonly<Record<TaskKind, Kind>> = KINDS;
+
+export interface TaskObject {
+  readonly name: NamedObject;
+  /** As screens show it. */
+  readonly label: string;
+  /** True if the object has a copy or a successor. */
+  readonly hasArrived: boolean;
+}
+
+export interface Task {
+  readonly kind: TaskKind;
+  /** False if earlier tasks or runs must come first. */
+  readonly isDue: boolean;
+  /** The number of objects. */
+  readonly count: number;
+  /** The first of these objects. */
+  readonly objects: readonly TaskObject[];
+  /** For plaintext and the cut-over: maps `key`, `object` and `file` to the number that the consent covers. */
+  readonly amounts: Readonly<Record<string, number>>;
+  /** For `uses`, the uses that are lost. For `usage`, the usages to choose from. */
+  readonly values: readonly string[];
+  /** Sentences with details that only the command knows. */
+  readonly remarks: readonly string[];
+  /** The lines for `migration.yaml` that settle the task. */
+  readonly edit: readonly Addition[];
+  /** The arguments of `keyferry` that settle the task, or that follow the edit. Null if the task is not due. */
+  readonly command: string | null;
+  /** True if the command makes a new plan, because the plan file of the operator cannot do the task. */
+  readonly needsNewPlan?: boolean;
+}
+
+export function newTask(kind: TaskKind, fields: Partial<Task> = {}): Task {
+  return {
+    kind,
+    isDue: true,
+    count: 0,
+    objects: [],
+    amounts: {},
+    values: [],
+    remarks: [],
+    edit: [],
+    command: null,
+    ...fields,
+  };
+}
+
+const ORDER: readonly string[] = Object.keys(KINDS);
+
+/** Returns one sorted list. A task of `newer` takes the place of the task of its kind in `older`. */
+export function mergeTasks(older: readonly Task[], newer: readonly Task[]): readonly Task[] {
+  const kept = older.filter(({ kind }) => newer.every((task) => task.kind !== kind));
+  return [...kept, ...newer].sort((one, other) => ORDER.indexOf(one.kind) - ORDER.indexOf(other.kind));
+}
+
+export const needsPeople = ({ kind, isDue }: Task): boolean => isDue && TASK_KINDS[kind].who !== 'keyferry';
+
+export const optionsOf = (tasks: readonly Pick<Task, 'kind' | 'isDue'>[]): readonly ConsentOption[] =>
+  tasks.flatMap(({ kind, isDue }) => (isDue && TASK_KINDS[kind].option) || []);
