@@ -5,7 +5,7 @@
 import type { Argument, Command } from 'commander';
 import { createProgram } from '../../src/cli/command-line.ts';
 import type { Shell } from '../../src/cli/shell.ts';
-import { SURVEY_COLUMNS } from '../../src/cli/views/survey-view.ts';
+import { SURVEY_COLUMNS } from '../../src/migration/survey/survey-csv.ts';
 import { ALL_RUNS_COLUMNS } from '../../src/report/all-runs.ts';
 import { REPORT_COLUMNS } from '../../src/report/csv.ts';
 import { MAPPING_COLUMNS } from '../../src/report/mapping.ts';

@@ -239,7 +239,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .option(
       '-o, --out <FILE>',
-      'write the list of all keys to this file, by default as CSV; the file may be an earlier survey, which is then replaced',
+      'write the list of all keys to this file: a page for .html, JSON for .json, otherwise CSV; replaces an earlier survey, but never your list of keys',
     )
     .addHelpText(
       'after',
@@ -579,7 +579,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .addOption(
       new Option(
         '--format <FORMAT>',
-        'the format of the report; the default is csv, or json if you pass --json',
+        'the format of the report; the default is json with --json or --out FILE.json, html with --out FILE.html, and otherwise csv',
       ).choices(['csv', 'json', 'html', 'mapping', 'env']),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier report')

@@ -166,6 +166,8 @@ function rowsOf(
   const isDecisive = (at: number): boolean =>
     columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text);
   const unread: string[] = [];
+  // The list from `survey` has an empty column for waves. A script may add its own column after it.
+  const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
 
   const AS_TEXT = 'format the column as text, and type the value again';
   const idIn = (cell: TableCell | undefined): string | undefined => {
@@ -229,7 +231,7 @@ function rowsOf(
         ...names,
         newName: newLabel === undefined && newId === undefined ? undefined : { label: newLabel, id: newId },
         // An accent can be a character of its own, and two waves must not look the same.
-        wave: cell('wave')?.text.normalize(),
+        wave: (cell('wave')?.text ?? cells[lastWave]?.text)?.normalize() || undefined,
         columns: others.length === 0 ? undefined : Object.fromEntries(others),
       },
     ];

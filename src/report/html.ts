@@ -33,6 +33,7 @@ import {
   verificationsOf,
   type WorkSession,
 } from '../standing/run-record.ts';
+import { isAboutWholePlan } from '../standing/signed-plans.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
@@ -223,13 +224,6 @@ function attentionOf(record: RunRecord, { failed, notes: keyNotes }: KeyFacts, w
           `This page is about one of ${count(whole.runs)} runs. For the state of all keys after all runs: keyferry report --all --format html --out all.html`,
         ]),
     ...held.map(({ device, object }) => `On ${device} until the run ends: ${object}.`),
-    ...(plan.exposesPlaintext
-      ? [
-          isForPeople(plan)
-            ? FOR_PEOPLE
-            : `${{ key: 'Key bytes were', file: 'The content of the files was', object: 'The values of data objects were' }[nounOf(plan)]} in plaintext on the operator’s computer during this run.`,
-        ]
-      : []),
     ...keyNotes.sentences,
     ...machineEvents(record, time),
   ];
@@ -238,6 +232,17 @@ function attentionOf(record: RunRecord, { failed, notes: keyNotes }: KeyFacts, w
     notes,
     failedKeys(failed, counts.failed + counts.needsAttention + missedCount(plan, record.skippedBy), plan),
   );
+}
+
+const EXPOSED_IN_RUN = {
+  key: 'Key bytes were',
+  file: 'The content of the files was',
+  object: 'The values of data objects were',
+} as const;
+
+function plaintextOf(plan: PlanHead): Markup {
+  const here = `${EXPOSED_IN_RUN[nounOf(plan)]} in plaintext on the operator’s computer during this run.`;
+  return html`<div class="verdict"><p>${isForPeople(plan) ? FOR_PEOPLE : here}</p></div>`;
 }
 
 export const simulatedNote = (names: readonly string[]): readonly string[] =>
@@ -266,6 +271,7 @@ function runFacts({ run, plan, sessions, helpers, version }: RunRecord): Markup 
     ['Playbook', [`${plan.playbook}: ${plan.title}`]],
     ['Inputs', inputs.length === 0 ? ['none'] : inputs],
     ['Plan digest', [plan.digest]],
+    ['Digest of the migration’s plan', plan.migrationPlan === undefined ? [] : [plan.migrationPlan.digest]],
     ['Operator', people.length === 0 ? [NOT_RECORDED] : people],
     ['keyferry', [version]],
   ]);
@@ -283,10 +289,11 @@ export function deviceTable(devices: RunRecord['devices']): Markup {
   return table(['Device', 'Token', 'Model', 'Firmware', 'Serial number', 'Kind'], rows);
 }
 
-function approvalsOf({ approvals, signatures }: RunRecord): Markup {
+function approvalsOf(record: RunRecord): Markup {
+  const { approvals, signatures } = record;
   if (approvals.records.length === 0) return html`<p>The playbook needed no approval.</p>`;
   const rows = approvals.records.map(({ request, state, approvers }) => [
-    request.step,
+    isAboutWholePlan(record, request.nonce) ? 'the plan of the migration' : request.step,
     state,
     `${approvers.length} of ${request.quorum}`,
     signatures
@@ -381,6 +388,7 @@ export async function* htmlReport(
     shares: sharesOf(record),
     sections: [
       ['What needs attention', attentionOf(record, found, overview)],
+      ...(plan.exposesPlaintext ? [['Plaintext', plaintextOf(plan)] as const] : []),
       ...(exceptions === ''
         ? []
         : [

@@ -13,6 +13,8 @@ export interface ListedKey {
    * no text.
    */
   readonly group: string;
+  /** An explanation below the text of the group. Keys with different explanations form different groups. */
+  readonly detail?: string;
   /** The first cell is the label. */
   readonly cells: readonly string[];
 }
@@ -34,17 +36,22 @@ export function keyList(
 ): Markup | '' {
   if (total === 0) return '';
   // Keys without a text come first. Otherwise, they would seem to belong to the group above them.
-  const groups = new Map<string, (readonly string[])[]>([['', []]]);
-  for (const { group, cells } of listed) addTo(groups, group, cells);
+  const groups = new Map<string, ListedKey[]>([['\n', []]]);
+  for (const key of listed) addTo(groups, `${key.group}\n${key.detail ?? ''}`, key);
   let room = limit;
-  const bodies = [...groups].map(([group, members]) => {
-    const rows = members.sort(([a = ''], [b = '']) => collator.compare(a, b)).slice(0, room);
+  const bodies = [...groups.values()].map((members) => {
+    const { group = '', detail = '' } = members[0] ?? {};
+    const explanation = detail === '' ? '' : html` <div class="detail">${detail}</div>`;
+    const rows = members
+      .map(({ cells }) => cells)
+      .sort(([a = ''], [b = '']) => collator.compare(a, b))
+      .slice(0, room);
     room -= rows.length;
     if (rows.length === 0) return '';
     const heading =
       group === ''
         ? ''
-        : html`<tr><th colspan="${columns.length}" scope="rowgroup">${keys(members.length, noun)}: ${group}</th></tr>`;
+        : html`<tr><th colspan="${columns.length}" scope="rowgroup">${keys(members.length, noun)}: ${group}${explanation}</th></tr>`;
     return html`<tbody>${heading}${rows.map((row) => html`<tr>${tableCells(row)}</tr>`)}</tbody>`;
   });
   const hidden = total - (limit - room);

@@ -7,12 +7,13 @@ import { isDeepStrictEqual } from 'node:util';
 import type { StoredItem } from '../journal/journal.ts';
 import { targetKeyOf } from '../journal/journal.ts';
 import { ByName } from '../keys/by-name.ts';
-import { compactLocator } from '../keys/compact-record.ts';
+import { compactLocator, sharedText } from '../keys/compact-record.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { compactItem } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { shownOutcome, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from '../standing/run-record.ts';
+import { listed } from './migration-plan-lines.ts';
 
 export interface LatestItem {
   readonly run: string;
@@ -20,6 +21,9 @@ export interface LatestItem {
   /** See `shownOutcome`. */
   readonly word: string | null;
   readonly stored: StoredItem;
+  /** The cells of the key in the list of keys, or empty texts. */
+  readonly wave: string;
+  readonly owner: string;
 }
 
 const locatorOf = ({ stored }: LatestItem): Locator =>
@@ -52,7 +56,8 @@ export class LatestItems {
       const earlier = source.kind === 'key' ? index.keys.get(source.record.locator) : index.files.get(source.path);
       if (!saysMore(stored, earlier?.stored)) continue;
       previous = withSharedParts(stored, previous);
-      const latest = { run, plan, word, stored: previous };
+      const { wave, owner } = listed(source.kind === 'key' ? source : {});
+      const latest = { run, plan, word, stored: previous, wave: sharedText(wave), owner: sharedText(owner) };
       if (earlier !== undefined) {
         Object.assign(earlier, latest);
         continue;

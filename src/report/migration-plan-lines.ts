@@ -11,16 +11,13 @@ import { isConverting } from '../playbook/migration-file.ts';
 import { labelOf, withoutOwnName } from './page.ts';
 
 /** If stages differ about an object, the earliest of these counts. */
-export const FATES = {
-  blocked: 'blocked',
-  work: 'will be copied or replaced',
-  done: 'need nothing more',
-  stays: 'stay behind',
-} as const;
-export type Fate = keyof typeof FATES;
+const FATES = ['blocked', 'work', 'done', 'stays'] as const;
+export type Fate = (typeof FATES)[number];
 
 export interface ObjectLine extends Record<'label' | 'newName' | 'type' | 'wave' | 'owner' | 'what' | 'why', string> {
   fate: Fate;
+  /** Set if the plan gives the key a successor, and no copy. */
+  isReplaced?: true;
   /** The files that are encrypted under the key. */
   files: readonly string[];
 }
@@ -68,7 +65,6 @@ export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }:
 
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;
 const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocked' } as const;
-const ORDER = Object.keys(FATES);
 const collator = new Intl.Collator('en', { numeric: true });
 
 export const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
@@ -102,7 +98,7 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
       const name = copies === 0 ? own : `${own} ${copies}`;
       const earlier = lines.get(name);
       if (earlier?.fate === 'work' && fate === 'work') earlier.what += `, ${what}`;
-      else if (earlier === undefined || ORDER.indexOf(fate) < ORDER.indexOf(earlier.fate))
+      else if (earlier === undefined || FATES.indexOf(fate) < FATES.indexOf(earlier.fate))
         lines.set(name, {
           label: labelOf(item),
           type: objectType(record),
@@ -112,14 +108,18 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
           files: formsOfKey(record.locator).flatMap((form) => files.get(form) ?? []),
           ...listed(source),
         });
+      const line = lines.get(name);
+      if (line?.fate === 'work' && fate === 'work' && isReplacing(stage)) line.isReplaced = true;
     }
     for (const line of (stage.oldKeys ?? []).flatMap((name) => lines.get(name) ?? [])) line.what += `, ${one}`;
   }
   return [...lines.values()].sort((one, other) => collator.compare(one.label, other.label));
 }
 
-function whyOf(item: PlanItem, { name }: SavedStage, from: string): string {
-  const usual = item.action === 'move' && name.startsWith('replace') ? [`it cannot leave ${from}`] : [];
+const isReplacing = ({ name }: SavedStage): boolean => name === 'replace' || name === 'replace-pairs';
+
+function whyOf(item: PlanItem, stage: SavedStage, from: string): string {
+  const usual = item.action === 'move' && isReplacing(stage) ? [`it cannot leave ${from}`] : [];
   return withoutOwnName([...usual, item.reason ?? item.notes].flat().join('; '), item);
 }
 

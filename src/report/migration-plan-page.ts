@@ -1,33 +1,46 @@
 /**
- * Writes the plan of a migration as a page for a change board. Its first sheet is for readers who do not know keyferry:
- * what will happen, what cannot be undone, what needs consent, and what stays behind. Then each object has one row.
+ * Writes the plan of a migration as a page for a change board. Its first part is for readers who do not know keyferry:
+ * what will happen, what cannot be undone, how to back out, what needs consent, and what stays behind. Then each object
+ * has one row.
  */
 
-import { count, quantity, time } from '../encoding/quantities.ts';
+import { count, duration, quantity, time } from '../encoding/quantities.ts';
 import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { finalSentences, notableDifferences } from '../plan/highlights.ts';
+import { wavesOf } from '../plan/read-key-list.ts';
 import { type MigrationPlan, mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { mechanismSentences } from '../plan-model/model.ts';
 import { EXPOSED, nounOf } from '../plan-model/work.ts';
+import { backingOut } from './backing-out.ts';
 import { simulatedNote } from './html.ts';
 import { PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { FATES, type Fate, type ObjectLine, objectLines, wordsOf } from './migration-plan-lines.ts';
-import { facts, pageLines, signatureLines, table } from './page.ts';
+import { type Fate, type ObjectLine, objectLines, wordsOf } from './migration-plan-lines.ts';
+import { bullets, facts, pageLines, signatureLines, table } from './page.ts';
 import { stepsOf } from './plan-page.ts';
+import { waveTable } from './wave-table.ts';
 
-const STYLES: Readonly<Record<Fate, string>> = {
-  work: 'moved',
-  done: 'already-there',
-  stays: 'cannot-leave',
-  blocked: 'failed',
-};
+/** The parts of the bar, in their order. Replacements have a colour of their own, because they are the risk. */
+const RESULTS = {
+  copied: { name: 'will be copied', style: 'moved' },
+  replaced: { name: 'will be replaced by new keys', style: 'to-do' },
+  done: { name: 'need nothing more', style: 'already-there' },
+  stays: { name: 'stay behind', style: 'cannot-leave' },
+  blocked: { name: 'blocked', style: 'failed' },
+} as const;
+type Result = keyof typeof RESULTS;
+
+function resultOf({ fate, isReplaced }: ObjectLine): Result {
+  if (fate !== 'work') return fate;
+  return isReplaced ? 'replaced' : 'copied';
+}
+
+const countOf = (lines: readonly ObjectLine[], result: Result): number =>
+  lines.filter((line) => resultOf(line) === result).length;
+
 /** The first sheet has room for this many reasons of each kind. The rows have all of them. */
 const REASONS = 4;
-
-const list = (texts: readonly string[], none: string): Markup =>
-  texts.length === 0 ? html`<p>${none}</p>` : html`<ul>${texts.map((text) => html`<li>${text}</li>`)}</ul>`;
 
 const sizeOf = (stage: SavedStage): number => stage.oldKeys?.length ?? promisedItems(stage).length;
 
@@ -36,18 +49,19 @@ function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): M
     const renamed = promisedItems(stage).filter(({ source }) => source.kind === 'key' && source.newName).length;
     const { all, noun = nounOf(stage.plan.head) } = wordsOf(stage, head);
     const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
-    return html`<li>${quantity(sizeOf(stage), noun)} ${all}${names}</li>`;
+    const plaintext = mayExpose(stage) ? ' This stage uses plaintext on the operator’s computer.' : '';
+    return html`<li>${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}</li>`;
   });
-  return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}.</p>
+  return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}${working.length > 1 ? ', in these stages' : ''}.</p>
 ${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sentences}</ol>`}
 <p>No key on ${head.from} is switched off or destroyed. That is a later decision, which this plan does not cover.</p>`;
 }
 
 function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
-  const sentences = working.flatMap((stage) => {
+  return working.flatMap((stage, at) => {
     const { head } = stage.plan;
     const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
-    return [
+    const sentences = [
       // A change board can do nothing with the name of an input.
       ...finalSentences({ ...head, inputs: {} }),
       ...notableDifferences(head).map((text) => `Copies differ for ${text}`),
@@ -55,8 +69,10 @@ function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
         .filter(({ pointOfNoReturn, deletes }) => pointOfNoReturn && deletes !== 'temporary')
         .map(({ summary, device }) => `This step on ${device} is final: ${summary}.`),
     ];
+    // Two stages can have the same sentence about different keys.
+    const prefix = working.length > 1 ? `Stage ${at + 1}: ` : '';
+    return [...new Set(sentences)].map((sentence) => `${prefix}${sentence}`);
   });
-  return [...new Set(sentences)];
 }
 
 function whatNeedsConsent({ head }: MigrationPlan, working: readonly SavedStage[]): readonly string[] {
@@ -107,12 +123,75 @@ function blocksOf({ stages }: MigrationPlan, lines: readonly ObjectLine[]): read
 
 function stageDetails({ plan: { head } }: SavedStage, at: number): Markup {
   const inputs = Object.entries(head.inputs).filter(([, value]) => value !== '');
-  return html`<h3>${at + 1}. ${head.title} (${head.playbook})</h3>${stepsOf(head)}${facts(
-    [
-      ['Inputs', inputs.length === 0 ? ['none'] : inputs.map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
-      ['Notes', [...mechanismSentences(head), ...head.warnings.map((warning) => `${capitalised(warning)}.`)]],
-    ].filter(([, lines = []]) => lines.length > 0) as [string, string[]][],
-  )}`;
+  return html`<h3>${at + 1}. ${head.title} (${head.playbook})</h3>${stepsOf(head)}${facts([
+    ['Inputs', inputs.length === 0 ? ['none'] : inputs.map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
+    ['Notes', [...mechanismSentences(head), ...head.warnings.map((warning) => `${capitalised(warning)}.`)]],
+  ])}`;
+}
+
+function headlineOf({ head }: MigrationPlan, lines: readonly ObjectLine[]): string {
+  const [copied, replaced] = [countOf(lines, 'copied'), countOf(lines, 'replaced')];
+  const ofAll = (many: number): string =>
+    `From ${head.from} to ${head.to}: ${count(many)} of ${quantity(lines.length, 'object')}`;
+  if (replaced === 0) return `${ofAll(copied)} will be copied.`;
+  if (copied === 0) return `${ofAll(replaced)} will be replaced.`;
+  return `${ofAll(copied)} will be copied, and ${count(replaced)} will be replaced.`;
+}
+
+function durationOf(working: readonly SavedStage[]): readonly string[] {
+  if (working.length === 0) return [];
+  const seconds = working.reduce((sum, { plan }) => sum + plan.head.estimateSeconds, 0);
+  const isPartial = working.some(({ waiting, oldKeys }) => waiting.length > 0 || oldKeys !== undefined);
+  const missing = isPartial ? ', and the work that depends on an earlier stage' : '';
+  return [`About ${duration(seconds)}. This is an estimate, which leaves out the waits for people${missing}.`];
+}
+
+function devicesAndDuration({ head }: MigrationPlan, working: readonly SavedStage[]): Markup {
+  const roles = new Map([
+    [head.from, 'old device'],
+    [head.to, 'new device'],
+    [head.escrow, 'escrow device'],
+  ]);
+  const devices = table(
+    ['Device', 'Role', 'Adapter', 'Token', 'Serial number', 'Kind'],
+    head.devices.map(({ name, adapter, label, serial, trust }) => [
+      name,
+      roles.get(name) ?? '',
+      adapter,
+      label,
+      serial,
+      trust,
+    ]),
+  );
+  return html`${devices}<div class="answers">${facts([
+    ['Duration', durationOf(working)],
+    ['Digest', [html`<code>${head.digest}</code>`]],
+  ])}</div>`;
+}
+
+/** Returns null if the list of keys has no waves. */
+function wavesOfPlan({ head, rows }: MigrationPlan, lines: readonly ObjectLine[]): Markup | null {
+  const members = lines.map((line) => ({ wave: line.wave, owner: line.owner, result: RESULTS[resultOf(line)].name }));
+  const results = Object.values(RESULTS).map(({ name }) => name);
+  const summary = waveTable(members, wavesOf(rows), results);
+  if (summary === null) return null;
+  const scope =
+    head.wave === null
+      ? 'This plan does the work of all waves at once.'
+      : `This plan is only for the wave ${head.wave}.`;
+  return html`<p>${scope}</p>${summary}`;
+}
+
+function whatStays({ head }: MigrationPlan, lines: readonly ObjectLine[]): readonly string[] {
+  const replaced = lines.filter((line) => resultOf(line) === 'replaced').map(({ label }) => label);
+  const blocked = countOf(lines, 'blocked');
+  const sentences = [...reasonsOf(lines, 'stays')];
+  if (replaced.length > 0)
+    sentences.unshift(
+      `${quantity(replaced.length, 'old key')} (${namesAndMore(replaced, 3)}): a successor is no copy. Keep ${head.from} as long as data or verifiers need such a key.`,
+    );
+  if (blocked > 0) sentences.push(`${quantity(blocked, 'blocked object')}, for the reasons above.`);
+  return sentences;
 }
 
 export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
@@ -136,26 +215,29 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   );
   const rowOf = (line: ObjectLine) => {
     const cells = cellsOf(line);
-    return { style: STYLES[line.fate], cells: columns.map((name) => cells[name] ?? '') };
+    return { style: RESULTS[resultOf(line)].style, cells: columns.map((name) => cells[name] ?? '') };
   };
-  const having = (fate: Fate): number => lines.filter((line) => line.fate === fate).length;
+  const waves = wavesOfPlan(plan, lines);
   const blocks = blocksOf(plan, lines);
   const [simulated] = simulatedNote(head.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name));
   const hidden = lines.length - PRINTED_KEYS;
   const sections: readonly (readonly [string, Content])[] = [
     ['What will happen', whatHappens(plan, working)],
+    ...(waves === null ? [] : [['The waves', waves] as const]),
+    ['Devices and duration', devicesAndDuration(plan, working)],
     [
       'What cannot be undone',
-      html`<div class="attention">${list(whatIsFinal(working), 'Nothing. A rollback takes back what the runs have done.')}</div>`,
+      html`<div class="attention">${bullets(whatIsFinal(working), 'No step of this plan is marked as final. The next section has the limits of a rollback.')}</div>`,
     ],
+    ['How to back out', backingOut(plan, working)],
     [
       'What needs consent',
-      list(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
+      bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
     ...(blocks.length === 0
       ? []
-      : [['What is blocked', html`<div class="attention">${list(blocks, '')}</div>`] as const]),
-    [`What stays behind on ${head.from}`, list(reasonsOf(lines, 'stays'), 'Nothing.')],
+      : [['What is blocked', html`<div class="attention">${bullets(blocks)}</div>`] as const]),
+    [`What stays behind on ${head.from}`, bullets(whatStays(plan, lines), 'This plan leaves out no object.')],
     [
       'Signatures',
       html`<p>This digest covers the devices, the steps and every row of this plan: <code>${head.digest}</code></p>
@@ -166,12 +248,8 @@ ${signatureLines(['Prepared by:', 'Reviewed by:', 'Approved by:'])}`,
     title: `Plan of the migration ${head.migration}`,
     banner: simulated,
     subtitle: `Plan of the migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`} · ${time(Date.parse(head.createdAt))}`,
-    sentence: `From ${head.from} to ${head.to}: ${count(having('work'))} of ${quantity(lines.length, 'object')} will be copied or replaced.`,
-    shares: (Object.keys(FATES) as Fate[]).map((fate) => ({
-      name: FATES[fate],
-      style: STYLES[fate],
-      count: having(fate),
-    })),
+    sentence: headlineOf(plan, lines),
+    shares: (Object.keys(RESULTS) as Result[]).map((result) => ({ ...RESULTS[result], count: countOf(lines, result) })),
     sections,
     columns,
     keys: lines,
@@ -183,10 +261,7 @@ ${signatureLines(['Prepared by:', 'Reviewed by:', 'Approved by:'])}`,
         lines.slice(0, PRINTED_KEYS).map((line) => rowOf(line).cells),
       )}
 ${hidden > 0 ? html`<p>The page on a screen has ${quantity(hidden, 'more row')}.</p>` : ''}</div>
-${table(
-  ['Device', 'Adapter', 'Token', 'Serial number', 'Kind'],
-  head.devices.map(({ name, adapter, label, serial, trust }) => [name, adapter, label, serial, trust]),
-)}${working.map(stageDetails)}<p class="soft">keyferry ${head.version} has made this plan. Its digest is <code>${head.digest}</code>.</p>`,
+${working.map(stageDetails)}<p class="soft">keyferry ${head.version} has made this plan. Its digest is <code>${head.digest}</code>.</p>`,
     ],
     isClosingLong: true,
   });

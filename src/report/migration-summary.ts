@@ -5,6 +5,7 @@ import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { Milestones } from '../standing/milestones.ts';
 import type { Overview } from '../standing/overview.ts';
 import type { RunRecord } from '../standing/run-record.ts';
+import { isAboutWholePlan } from '../standing/signed-plans.ts';
 import { html, type Markup } from './markup.ts';
 import { table } from './page.ts';
 
@@ -64,25 +65,60 @@ export function stagesPicture(overview: Overview): Markup {
 
 const NAMED_SIGNERS = 100;
 
+interface AskedApproval {
+  /** The first run that has recorded the request. */
+  readonly record: RunRecord;
+  readonly approval: RunRecord['approvals']['records'][number];
+  readonly runs: string[];
+}
+
+/** Every run of a signed plan records the same request, which is listed only once. */
+function askedApprovals(records: readonly RunRecord[]): readonly AskedApproval[] {
+  const all = new Map<string, AskedApproval>();
+  for (const record of records) {
+    for (const approval of record.approvals.records) {
+      const { nonce } = approval.request;
+      const subject = isAboutWholePlan(record, nonce) ? record.plan.migrationPlan?.digest : record.run;
+      const name = [subject, nonce, approval.state, ...approval.approvers].join('\n');
+      const asked = all.get(name) ?? { record, approval, runs: [] };
+      all.set(name, asked);
+      asked.runs.push(record.run);
+    }
+  }
+  return [...all.values()];
+}
+
+function subjectOf({ record, approval }: AskedApproval): Markup {
+  const { plan } = record;
+  if (isAboutWholePlan(record, approval.request.nonce))
+    return html`<div><b>The plan of the migration</b></div><code>${plan.migrationPlan?.digest ?? ''}</code>`;
+  const { move } = plan.summary;
+  const what = move === 0 ? '' : `${keys(move, nounOf(plan))} to ${verbsOf(plan).will}`;
+  return html`<div><b>${what}</b></div><div class="soft">${plan.title}</div><code>${plan.digest}</code>`;
+}
+
+function approvalRow(asked: AskedApproval): Markup {
+  const { signatures, isOver } = asked.record;
+  const { request, state, approvers } = asked.approval;
+  const signers = signatures
+    .filter(({ nonce }) => nonce === request.nonce)
+    .map(({ approver, at }) => html`<div><b>${approver}</b> <span class="time">${time(at)}</span></div>`);
+  const unapproved = isOver ? 'not used' : state;
+  const result = state === 'granted' ? 'approved' : unapproved;
+  return html`<tr><td class="long">${subjectOf(asked)}</td>
+<td class="long">${signers.length === 0 ? 'nobody' : signers}</td>
+<td>${result} (${approvers.length} of ${request.quorum})</td><td>${asked.runs.map((run) => html`<div>${run}</div>`)}</td></tr>`;
+}
+
 /** Lists the valid signatures, and the statements about data on which the second stage rests. */
 export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Overview): Markup {
-  const rows = records.flatMap(({ run, plan, approvals, signatures, isOver }) =>
-    approvals.records.map(({ request, state, approvers }) => {
-      const signed = signatures.filter(({ nonce }) => nonce === request.nonce);
-      const result = state === 'granted' ? 'approved' : isOver ? 'not used' : state;
-      const { move } = plan.summary;
-      const what = move === 0 ? '' : `${keys(move, nounOf(plan))} to ${verbsOf(plan).will}`;
-      return html`<tr><td class="long"><div><b>${what}</b></div><div class="soft">${plan.title} (${request.step})</div></td>
-<td class="long">${signed.length === 0 ? 'nobody' : signed.map(({ approver, at }) => html`<div><b>${approver}</b> <span class="time">${time(at)}</span></div>`)}</td>
-<td>${result} (${approvers.length} of ${request.quorum})</td><td>${run}</td></tr>`;
-    }),
-  );
+  const rows = askedApprovals(records).map(approvalRow);
   const unasked = records.filter(({ approvals }) => approvals.records.length === 0).length;
   const { statements, cutOvers } = assurances;
   const signatures =
     rows.length === 0
       ? html`<p>No run has asked for an approval.</p>`
-      : html`<div class="wide"><table><thead><tr><th>Request</th><th>Signed by</th><th>State</th><th>Run</th></tr></thead>
+      : html`<div class="wide"><table><thead><tr><th>Request, with the digest of its plan</th><th>Signed by</th><th>State</th><th>Runs</th></tr></thead>
 <tbody>${rows}</tbody></table></div>
 <p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
   const stated = [...statements].map(([text, at]) => [text, at === null ? 'in the files of the migration' : time(at)]);

@@ -41,9 +41,16 @@ figcaption { display: flex; justify-content: space-between; gap: 1rem; font-size
 .stages b::before { counter-increment: stage; content: counter(stage) ". "; color: var(--soft); }
 .stages strong { font-size: 2.25rem; line-height: 1.1; }
 .stages svg { height: .625rem; background: var(--line); border-radius: .25rem; }
-.attention, .notes { border-left: .25rem solid var(--bad); background: var(--card); padding: .75rem 1rem; border-radius: .375rem; }
+.attention, .notes, .verdict { border-left: .25rem solid var(--bad); background: var(--card); padding: .75rem 1rem; border-radius: .375rem; }
 .attention.none { border-color: var(--good); }
 .notes { border-color: var(--line); color: var(--soft); margin-top: .5rem; }
+.verdict { border-color: var(--open); margin-bottom: .75rem; break-inside: avoid; }
+.verdict.good { border-color: var(--good); } .verdict.open { border-color: var(--bad); }
+.verdict p { margin: .125rem 0; } .verdict b { font-size: 1.125rem; }
+.answers { margin: 1rem 0; } .answers dl { row-gap: .625rem; } .answers dd div + div { margin-top: .25rem; }
+.detail { font-weight: 400; color: var(--soft); overflow-wrap: anywhere; }
+ul, ol { margin: .5rem 0; padding-left: 1.5rem; }
+.attention li + li, .notes li + li { margin-top: .25rem; }
 .attention ul, .notes ul { margin: 0; padding: 0; list-style: none; }
 .attention ul + .wide { margin-top: .75rem; }
 dl { display: grid; grid-template-columns: max-content 1fr; gap: .25rem 1.5rem; margin: 0; }
@@ -56,7 +63,8 @@ td.uri, .keys td.uri { max-width: 7rem; white-space: nowrap; overflow: hidden; t
 th:last-child, td:last-child { padding-right: 0; }
 th { font-weight: 600; }
 .keys { font-size: .8125rem; }
-.keys td, .keys th { padding-right: .875rem; }
+.keys td, .keys th { padding-right: .75rem; white-space: normal; }
+.keys td:first-child:not(.long), .keys td:nth-child(2):not(.long) { white-space: nowrap; }
 th[colspan] { white-space: normal; color: var(--text); padding-top: .75rem; }
 tbody:last-child tr:last-child td { border-bottom: 0; }
 th button { all: unset; cursor: pointer; }
@@ -78,13 +86,13 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
   body { max-width: none; padding: 0; }
   h1 { margin-bottom: 1rem; } h2 { margin: 1.25rem 0 .5rem; break-after: avoid; }
   th, td { padding-top: .2rem; padding-bottom: .2rem; } th[colspan] { break-after: avoid; }
-  svg, .stages, .attention, .notes { print-color-adjust: exact; }
+  svg, .stages, .attention, .notes, .verdict { print-color-adjust: exact; }
   .wide { overflow: visible; }
   .course { height: 5rem; }
   .signatures { grid-template-columns: repeat(3, 1fr); padding-top: 2.5rem; }
   figure, tr, dd, footer { break-inside: avoid; }
   footer.long { break-before: page; break-inside: auto; }
-  .paper td, .paper th { padding-right: .625rem; } .paper { margin-bottom: 1.5rem; }
+  .paper td, .paper th { padding-right: .625rem; } .paper td + td { white-space: normal; } .paper { margin-bottom: 1.5rem; }
   .screen, #live { display: none; }
 }
 `;

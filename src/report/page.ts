@@ -120,9 +120,15 @@ export const table = (columns: readonly string[], rows: readonly (readonly strin
   html`<div class="wide"><table><thead><tr>${columns.map((name) => html`<th>${name}</th>`)}</tr></thead>
 <tbody>${rows.map((row) => html`<tr>${tableCells(row)}</tr>`)}</tbody></table></div>`;
 
-/** Formats a list of names, each with one or more lines of text. */
-export const facts = (entries: readonly (readonly [name: string, lines: readonly string[]])[]): Markup =>
-  html`<dl>${entries.map(([name, lines]) => html`<dt>${name}</dt><dd>${lines.map((line) => html`<div>${line}</div>`)}</dd>`)}</dl>`;
+/** Formats a list of names, each with its lines of text. A name without lines is left out. */
+export function facts(entries: readonly (readonly [name: string, lines: readonly Content[]])[]): Markup {
+  const filled = entries.filter(([, lines]) => lines.length > 0);
+  return html`<dl>${filled.map(([name, lines]) => html`<dt>${name}</dt><dd>${lines.map((line) => html`<div>${line}</div>`)}</dd>`)}</dl>`;
+}
+
+/** Formats a list. `none` is a sentence for the case that the list is empty. */
+export const bullets = (texts: readonly Content[], none = ''): Markup =>
+  texts.length === 0 ? html`<p>${none}</p>` : html`<ul>${texts.map((text) => html`<li>${text}</li>`)}</ul>`;
 
 /**
  * Formats problems and notes. Problems are red. Notes are information that needs no action. `detail` follows the

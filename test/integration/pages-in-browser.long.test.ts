@@ -8,7 +8,8 @@ import { serveLivePage } from '../../src/cli/views/live-page.ts';
 import { type Entry, VERIFY_CHECK } from '../../src/journal/entry.ts';
 import { readable } from '../../src/keys/key-record.ts';
 import { type SurveyedDevice, surveyPage } from '../../src/migration/survey/survey-page.ts';
-import { AllRuns, allRunsPage } from '../../src/report/all-runs.ts';
+import { AllRuns } from '../../src/report/all-runs.ts';
+import { allRunsPage } from '../../src/report/all-runs-page.ts';
 import { htmlReport } from '../../src/report/html.ts';
 import { planPage } from '../../src/report/plan-page.ts';
 import { overviewOf } from '../../src/standing/overview.ts';
@@ -182,7 +183,8 @@ describe('pages with long labels, with text in other scripts and with line break
         all.latest.all.map(({ stored }) => stored),
       ),
     );
-    return allRunsPage(all, overviewOf({ ledger, records: all.records, unreadable: [] }));
+    const overview = overviewOf({ ledger, records: all.records, unreadable: [] });
+    return allRunsPage(all, { overview, verdicts: [], build: { version: '1', commit: null, code: 'ab'.repeat(32) } });
   }
   const survey: SurveyedDevice = {
     device: {
@@ -194,6 +196,7 @@ describe('pages with long labels, with text in other scripts and with line break
       trust: 'simulated',
     },
     targets: ['cloud'],
+    simulated: ['lab'],
     keys: records.map((record) => ({ record, route: 're-encrypt', reason: 'not extractable', concerns: [] })),
     at: new Date(0),
     list: { command: 'survey lab --format csv', sha256: 'ab'.repeat(32) },
@@ -227,7 +230,7 @@ describe('pages with long labels, with text in other scripts and with line break
       }
       const printed = await page.evaluate('document.body.innerText');
       for (const label of LABELS_OF_PEOPLE) expect(printed).toContain(readable(label));
-      expect(printed).toMatch(/4 keys: .*not extractable[\s\S]*token[\s\S]*[\da-f]{64}/);
+      expect(printed).toMatch(/4 keys: .*\s*.*not extractable[\s\S]*token[\s\S]*[\da-f]{64}/);
       expect(page.errors).toEqual([]);
     },
   );

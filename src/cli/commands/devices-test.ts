@@ -7,6 +7,7 @@ import { deviceOpener, withOpenDevice } from '../../session/devices/open-devices
 import { packageVersion } from '../../session/package-files.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
+import { warnAboutName } from '../output-name.ts';
 import type { Shell } from '../shell.ts';
 import { INTERRUPTED } from '../terminal/interrupts.ts';
 import { confirm } from '../terminal/prompt.ts';
@@ -41,6 +42,7 @@ export async function devicesTest(
     // Leftover keys must be named even if the page cannot be written.
     await showTest(createScreen(shell.io), options.json, name, test);
     const path = options.out ?? `${TEST_LABEL}-${name}.html`;
+    await warnAboutName(shell, path, 'html');
     await writeReport(path, [testPage(test, { description, version: packageVersion(), at: Date.now() })], PAGE_START);
     await shell.notice(
       `Wrote ${path}. It has no secrets and no labels of your keys, so you can send it to the project.`,

@@ -150,7 +150,7 @@ export async function verifyEvidence(
     await screen.json({ run, signature, files, approvals, others, ...(isWhole ? { runs, laterRuns } : {}) });
     return 0;
   }
-  const signed = approvals === 0 ? '' : `, with ${quantity(approvals, 'valid approval')}`;
+  const signed = approvals === 0 ? '' : `, with ${quantity(checked.distinctApprovals, 'valid approval')}`;
   await screen.result(
     `${screen.styles.green('Valid:')} the owner of the key signed all ${files} files about ${nameOf(run)}${signed}.`,
   );

@@ -8,13 +8,16 @@ import { html } from '../../report/markup.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { publicState, runMachine } from '../../workflows/run/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../../workflows/step/sequence.machine.ts';
+import { judgeByStart, writeOutput } from '../output-file.ts';
+import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { playbookPicture } from '../views/playbook-picture.ts';
-import { writeReport } from './report.ts';
+
+const FORMATS = ['mermaid', 'xstate', 'svg', 'html'] as const;
 
 export interface GraphOptions {
-  readonly format: 'mermaid' | 'xstate' | 'svg' | 'html';
+  readonly format: (typeof FORMATS)[number];
   /** The file to write instead of stdout. */
   readonly out?: string;
 }
@@ -24,8 +27,11 @@ export async function graph(shell: Shell, file: string, options: CommonOptions &
   await sayUnusedFiles(playbook, shell.notice);
   const text = playbookGraph(playbook, options.format);
   if (options.out !== undefined) {
-    await writeReport(options.out, [text.trimEnd()], text.slice(0, START));
-    await createScreen(shell.io).note(`Picture of ${file} written to ${options.out}`);
+    const { out } = options;
+    await warnAboutName(shell, out, options.format);
+    const starts = FORMATS.map((format) => playbookGraph(playbook, format).slice(0, START));
+    const aboutCopy = await writeOutput(out, [text.trimEnd()], () => judgeByStart(out, text.slice(0, START), starts));
+    await createScreen(shell.io).note(`Picture of ${file} written to ${out}${aboutCopy}`);
     return 0;
   }
   const line = options.json ? JSON.stringify({ format: options.format, graph: text }) : text.trimEnd();

@@ -1,8 +1,8 @@
 /** The command `overview`: shows the whole migration on one screen or as a page. It reads only the state directory. */
 
-import { overviewIn } from '../../migration/evidence/read-overview.ts';
-import { AllRuns, allRunsPage } from '../../report/all-runs.ts';
+import { migrationPageIn, overviewIn } from '../../migration/evidence/read-overview.ts';
 import { PAGE_START } from '../../report/page.ts';
+import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
 import { showOverview } from '../views/overview-view.ts';
@@ -20,8 +20,8 @@ export async function overview(shell: Shell, options: CommonOptions & OverviewOp
     await showOverview(screen, await overviewIn(options.home), options);
     return 0;
   }
-  const all = new AllRuns();
-  const page = allRunsPage(all, await overviewIn(options.home, (record) => all.add(record)));
+  await warnAboutName(shell, options.out, 'html');
+  const page = migrationPageIn(options.home);
   if (options.out === undefined) await resultLines(screen, page);
   else {
     await writeReport(options.out, page, PAGE_START);

@@ -12,6 +12,7 @@ import { adapterOf } from '../../session/project/registry.ts';
 import type { BoundPlaybook } from '../../session/runs/bound-playbook.ts';
 import { bindPlaybook } from '../../session/runs/bound-playbook.ts';
 import { keyListOf, type ListOptions, planFor } from '../../session/runs/ready-run.ts';
+import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
@@ -50,12 +51,21 @@ export async function plan(
   name: string | undefined,
   options: CommonOptions & PlanOptions,
 ): Promise<number> {
+  await warnAboutNames(shell, options);
   if (name !== undefined && !saysMigration(name)) return await runPlan(shell, name, options);
   return await (await import('./migration-plan.ts')).planFromFile(
     shell,
     name ?? join(options.folder ?? '.', USUAL_MIGRATION),
     options,
   );
+}
+
+async function warnAboutNames(
+  shell: Shell,
+  { out, html, format }: Pick<PlanOptions, 'out' | 'html' | 'format'>,
+): Promise<void> {
+  await warnAboutName(shell, html, 'html');
+  await warnAboutName(shell, out, format ?? 'plan');
 }
 
 export async function runPlan(shell: Shell, file: string, options: CommonOptions & PlanOptions): Promise<number> {
@@ -130,6 +140,7 @@ export async function showPlan(
 ): Promise<number> {
   if (options.out !== undefined && options.format === undefined)
     throw new KeyferryError('usage', '--out needs --format html, because the plan is already in a file.');
+  await warnAboutNames(shell, options);
   if (existsSync(file) && isMigrationPlan(file))
     return await (await import('./migration-plan.ts')).showSavedPlan(shell, file, options);
   const plan = await readPlanFile(file);

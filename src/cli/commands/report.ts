@@ -2,17 +2,16 @@
  * The command `report`: writes the record of a run, or of all runs together, as CSV, JSON or an HTML page. It needs
  * only the journals.
  */
-import { existsSync } from 'node:fs';
 import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { allRunsIn, overviewIn } from '../../migration/evidence/read-overview.ts';
+import { allRunsIn, migrationPageIn, overviewIn } from '../../migration/evidence/read-overview.ts';
 import type { AllRuns } from '../../report/all-runs.ts';
 import type { Mappings } from '../../report/mapping.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { readRun } from '../../session/project/read-run.ts';
 import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { judgeByStart, type Lines, writeOutput } from '../output-file.ts';
+import { listFormat, warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
@@ -43,7 +42,7 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) =
   }),
   html: async () => ({
     one: pageOfRun,
-    all: pageOfAllRuns,
+    all: (runs, home) => migrationPageIn(home, runs),
     start: (await import('../../report/page.ts')).PAGE_START,
   }),
   mapping: async (isJson) => {
@@ -67,11 +66,6 @@ async function* pageOfRun(record: RunRecord, home: string): AsyncIterable<string
   yield* htmlReport(record, { whole: await overviewIn(home) });
 }
 
-async function* pageOfAllRuns(runs: AllRuns, home: string): AsyncIterable<string> {
-  const { allRunsPage } = await import('../../report/all-runs.ts');
-  yield* allRunsPage(runs, await overviewIn(home));
-}
-
 async function mappingFormat(write: (mappings: Mappings) => AsyncIterable<string>, start: string): Promise<Format> {
   const { mappingsOf } = await import('../../report/mapping.ts');
   return { one: (record) => write(mappingsOf(record)), all: ({ mappings }) => write(mappings), start };
@@ -89,11 +83,16 @@ export async function report(
   options: CommonOptions & ReportOptions,
 ): Promise<number> {
   const screen = createScreen(shell.io);
-  const { one, all, start } = await FORMATS[options.format ?? (options.json ? 'json' : 'csv')](options.json, screen);
+  const format = options.format ?? listFormat(options);
+  const { out } = options;
+  await warnAboutName(shell, out, format === 'mapping' && options.json ? 'json' : format);
+  const { one, all, start } = await FORMATS[format](options.json, screen);
   const write = async (lines: AsyncIterable<string>, what: string): Promise<void> => {
-    if (options.out === undefined) return await resultLines(screen, lines);
-    await writeReport(options.out, lines, start);
-    await screen.note(`Report of ${what} written to ${options.out}`);
+    if (out === undefined) return await resultLines(screen, lines);
+    const formats = await Promise.all(Object.values(FORMATS).map((load) => load(false, screen)));
+    const starts = formats.map((each) => each.start);
+    const aboutCopy = await writeOutput(out, lines, () => judgeByStart(out, start, starts));
+    await screen.note(`Report of ${what} written to ${out}${aboutCopy}`);
   };
   if (options.all) {
     if (requestedRun !== undefined)
@@ -109,44 +108,7 @@ export async function report(
   return 0;
 }
 
-/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
-const BLOCK_CHARACTERS = 65_536;
-
-/** Replaces an earlier report of the same format, but no other file. Writes the whole file or nothing. */
-export async function writeReport(
-  path: string,
-  lines: AsyncIterable<string> | Iterable<string>,
-  start: string,
-): Promise<void> {
-  let failure: unknown;
-  async function* blocks(): AsyncIterable<string> {
-    let text = '';
-    try {
-      for await (const line of lines) {
-        text += `${line}\n`;
-        if (text.length < BLOCK_CHARACTERS) continue;
-        yield text;
-        text = '';
-      }
-    } catch (error) {
-      failure = error;
-      throw error;
-    }
-    yield text;
-  }
-  try {
-    if (existsSync(path) && !readRegularFile(path, start.length).toString('latin1').startsWith(start)) {
-      throw new KeyferryError('file-unreadable', `${path} exists and is not an earlier report; it was left as it is.`, {
-        hint: 'Choose another name with --out.',
-      });
-    }
-    await writeWholeFile(path, blocks());
-  } catch (error) {
-    // The file is not to blame if the report itself cannot be made.
-    if (error === failure || error instanceof KeyferryError || !(error instanceof Error)) throw error;
-    throw new KeyferryError('output-unwritable', `The report cannot be written to ${path}: ${error.message}`, {
-      hint: 'Choose another file with --out, or free some space.',
-      cause: error,
-    });
-  }
+/** Replaces an earlier file that begins with `start`, but no other file. Writes the whole file or nothing. */
+export async function writeReport(path: string, lines: Lines, start: string): Promise<void> {
+  await writeOutput(path, lines, () => judgeByStart(path, start));
 }

@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { surveyCommands } from '../../migration/survey/survey-commands.ts';
 import { surveyWithRemarks } from '../../migration/survey/survey-remarks.ts';
@@ -12,11 +12,12 @@ import { namedKey } from '../../plan-model/key-list.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import { usualMigration } from '../../session/project/find-project.ts';
 import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
+import { listFormat, warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { writeSurvey } from '../survey-file.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { findStanding, showStanding } from '../views/next-view.ts';
-import { type SurveyFormat, showSurvey, surveyFile } from '../views/survey-view.ts';
-import { writeReport } from './report.ts';
+import { type SurveyFormat, showSurvey } from '../views/survey-view.ts';
 
 export interface SurveyOptions {
   /** The file that names the devices if the command line does not. */
@@ -36,6 +37,8 @@ export async function survey(
     throw new KeyferryError('usage', "Missing required argument 'DEVICE'", {
       hint: 'Name a device of the devices file, or go to the folder of a migration.',
     });
+  const fileFormat = given.format ?? listFormat(given);
+  await warnAboutName(shell, given.out, fileFormat);
   const isNamed = device === undefined || given.migration !== join(given.folder ?? '.', USUAL_MIGRATION);
   const migration = isNamed ? readMigration(given.migration) : usualMigration(given);
   const name = device ?? migration?.from ?? '';
@@ -44,17 +47,22 @@ export async function survey(
   const result = { ...(await surveyWithRemarks(shell, name, options)), commands: [] };
   const screen = createScreen(shell.io, options.carried);
   if (options.out !== undefined) {
-    const { lines, start } = await surveyFile(options.format ?? (options.json ? 'json' : 'csv'), result, screen);
-    await writeReport(options.out, lines, start);
-    await screen.note(`Survey of ${name} written to ${options.out}`);
+    const aboutCopy = await writeSurvey(screen, result, { path: options.out, format: fileFormat, migration });
+    await screen.note(`Survey of ${name} written to ${options.out}${aboutCopy}`);
+    if (fileFormat === 'csv' && !options.json && name === migration?.from && migration.keys === undefined)
+      await screen.note(
+        `To use it as your list of keys, fill in the column wave if you want waves, and name the file under keys in ${basename(migration.file)}.`,
+      );
     return 0;
   }
   const format = options.format ?? (options.json ? 'json' : 'summary');
   const isOfMigration = format === 'summary' && name === migration?.from && to.every((each) => each === migration.to);
   const keys = result.keys.flatMap(({ record }) => (record.isLogin ? [] : namedKey(record)));
-  const next = isOfMigration ? await findStanding(options, { keys }) : undefined;
-  const commands = format === 'summary' && next === undefined ? await surveyCommands(name, result.keys, options) : [];
-  await showSurvey(screen, { ...result, commands, hasNext: next !== undefined }, format);
-  await showStanding(screen, next, options);
+  const standing = isOfMigration ? await findStanding(options, { keys }) : undefined;
+  const commands =
+    format === 'summary' && standing === undefined ? await surveyCommands(name, result.keys, options) : [];
+  const lacksList = isOfMigration && migration?.keys === undefined;
+  await showSurvey(screen, { ...result, commands, hasNext: standing !== undefined, lacksList }, format);
+  await showStanding(screen, standing, options);
   return 0;
 }

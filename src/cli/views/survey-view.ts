@@ -3,15 +3,15 @@
 import { createHash } from 'node:crypto';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
-import { keyKind, shownLabel } from '../../keys/key-record.ts';
+import { shownLabel } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../migration/survey/survey.ts';
 import type { SurveyCommand } from '../../migration/survey/survey-commands.ts';
-import { CYCLONEDX_START, surveyCyclonedx } from '../../migration/survey/survey-cyclonedx.ts';
+import { surveyCsv } from '../../migration/survey/survey-csv.ts';
+import { surveyCyclonedx } from '../../migration/survey/survey-cyclonedx.ts';
 import { surveyJson } from '../../migration/survey/survey-json.ts';
 import type { RemarkedSurvey } from '../../migration/survey/survey-remarks.ts';
-import { type CsvColumns, csvHeading, csvLine } from '../../report/csv.ts';
 import { escapeControls, laidOut } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
@@ -21,46 +21,31 @@ export interface SurveyResult extends RemarkedSurvey {
   readonly commands: readonly SurveyCommand[];
   /** True if the next command of a migration follows. */
   readonly hasNext?: boolean;
+  /** True for the survey of a migration that has no list of keys yet. */
+  readonly lacksList?: boolean;
 }
 
 export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
 
-const WRITERS: Readonly<
+export const SURVEY_WRITERS: Readonly<
   Record<SurveyFormat, (result: SurveyResult, screen: Screen) => AsyncIterable<string> | Iterable<string>>
 > = {
   summary: summaryLines,
-  csv: csvLines,
+  csv: surveyCsv,
   html: htmlLines,
   json: surveyJson,
   cyclonedx: surveyCyclonedx,
 };
 
-/**
- * Returns the lines of the file that `survey --out` writes, and the text with which every survey of this format begins.
- */
-export async function surveyFile(
-  format: Exclude<SurveyFormat, 'summary'>,
-  result: SurveyResult,
-  screen: Screen,
-): Promise<{ readonly lines: AsyncIterable<string> | Iterable<string>; readonly start: string }> {
-  const { PAGE_START } = await import('../../report/page.ts');
-  const starts = {
-    csv: csvHeading(SURVEY_COLUMNS).trimEnd(),
-    html: PAGE_START,
-    json: '{"device":',
-    cyclonedx: CYCLONEDX_START,
-  };
-  return { lines: WRITERS[format](result, screen), start: starts[format] };
-}
-
 export async function showSurvey(screen: Screen, result: SurveyResult, format: SurveyFormat): Promise<void> {
-  await resultLines(screen, WRITERS[format](result, screen));
+  await resultLines(screen, SURVEY_WRITERS[format](result, screen));
   if (format !== 'summary' || result.keys.length === 0) return;
   for (const { purpose, command } of result.commands) await screen.next(command, purpose);
   await screen.next(
     `${commandOf(result)} --format html --out survey.html`,
     result.hasNext ? 'see every key' : undefined,
   );
+  if (result.lacksList) await screen.next(`${commandOf(result)} --out keys.csv`, 'write a list of keys for waves');
 }
 
 const commandOf = ({ source, targets }: SurveyResult): string =>
@@ -135,31 +120,17 @@ async function* summaryLines(result: SurveyResult, screen: Screen): AsyncIterabl
   }
 }
 
-export const SURVEY_COLUMNS: CsvColumns<SurveyedKey> = {
-  label: ({ record }) => record.label,
-  id: ({ record }) => record.id,
-  class: ({ record }) => record.class,
-  type: ({ record }) => keyKind(record),
-  route: ({ route }) => route,
-  reason: ({ reason }) => reason,
-  to: ({ to }) => to ?? '',
-  by: ({ by }) => by ?? '',
-  concerns: ({ concerns }) => concerns.join('; '),
-};
-
-function* csvLines({ keys }: SurveyResult): Iterable<string> {
-  yield csvHeading(SURVEY_COLUMNS);
-  for (const key of keys) yield csvLine(SURVEY_COLUMNS, key);
-}
-
 async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
   const { source, targets, keys } = result;
   const list = createHash('sha256');
-  for (const line of csvLines(result)) list.update(`${line}\n`);
+  for (const line of surveyCsv(result)) list.update(`${line}\n`);
   const { surveyPage } = await import('../../migration/survey/survey-page.ts');
   yield* surveyPage({
     device: source.description,
     targets: targets.map((each) => each.settings.name),
+    simulated: [source, ...targets]
+      .filter(({ description }) => description.trust === 'simulated')
+      .map(({ settings }) => settings.name),
     keys,
     remarks: result.remarks,
     at: new Date(),

@@ -40,7 +40,7 @@ export function codeDigest(root: string): string {
 }
 
 /** Measures the files of the package in `root`. Only the commit comes from the record of the release. */
-export async function measureBuild(root: string): Promise<Build> {
+function measureCode(root: string): Pick<Build, 'version' | 'commit' | 'code'> {
   const read = (name: string): Partial<Build> => JSON.parse(readFileSync(join(root, name), 'utf8'));
   const released = existsSync(join(root, BUILD_FILE)) ? read(BUILD_FILE) : {};
   const code = codeDigest(root);
@@ -48,14 +48,25 @@ export async function measureBuild(root: string): Promise<Build> {
     version: read('package.json').version ?? 'unknown',
     commit: released.code === code ? (released.commit ?? null) : null,
     code,
+  };
+}
+
+export async function measureBuild(root: string): Promise<Build> {
+  return {
+    ...measureCode(root),
     platform: `${process.platform}-${process.arch}`,
     runtime: { version: process.versions.node, sha256: await fileDigest(process.execPath) },
   };
 }
 
+const packageRoot = (): string => fileURLToPath(new URL('../../../', import.meta.url));
+
+/** Leaves out the digest of Node.js, which takes most of the time. */
+export const runningCode = (): Pick<Build, 'version' | 'commit' | 'code'> => running ?? measureCode(packageRoot());
+
 let running: Build | undefined;
 
 export async function runningBuild(): Promise<Build> {
-  running ??= await measureBuild(fileURLToPath(new URL('../../../', import.meta.url)));
+  running ??= await measureBuild(packageRoot());
   return running;
 }

@@ -20,8 +20,10 @@ export interface CheckedEvidence {
   readonly proofs: readonly JournalProof[];
   /** Number of files in the signed list. */
   readonly files: number;
-  /** Number of approvers' signatures. */
+  /** Number of files with an approver's signature. Each run of a signed plan has the signatures of that plan. */
   readonly approvals: number;
+  /** Number of different signatures in these files. */
+  readonly distinctApprovals: number;
   /** Name of the file with the signature of the given key. */
   readonly signature: string;
   /** Names of the files with other signatures and with a time stamp. The given key cannot verify these files. */
@@ -76,7 +78,16 @@ export async function checkEvidence(
     );
   const others = outside.filter((name) => name !== signature);
   const run = proofs.get('')?.run ?? null;
-  return { run, proofs: [...proofs.values()], files: sums.size, approvals: statements.length, signature, others };
+  const distinctApprovals = new Set(statements.map((name) => sums.get(name.replace(/txt$/, 'sig')))).size;
+  return {
+    run,
+    proofs: [...proofs.values()],
+    files: sums.size,
+    approvals: statements.length,
+    distinctApprovals,
+    signature,
+    others,
+  };
 }
 
 /**

@@ -4,15 +4,18 @@
  */
 import { count, keys, time } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CheckSummary } from '../../ledger/ledger.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
-import { type AllRuns, allRunsCsv, allRunsPage, overrideSentences } from '../../report/all-runs.ts';
+import { type AllRuns, allRunsCsv } from '../../report/all-runs.ts';
+import { allRunsPage } from '../../report/all-runs-page.ts';
+import { overrideSentences } from '../../report/audit-summary.ts';
 import { overviewJson } from '../../report/overview-parts.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import { overviewOf } from '../../standing/overview.ts';
-import { lastWorkOf, type RunRecord } from '../../standing/run-record.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
+import { deviceVerdicts, runsAfter } from '../../standing/verdicts.ts';
 import type { NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
+import { runningBuild } from './build.ts';
 import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
 
 /** Sentences for the screen, for VERIFY.txt and for the JSON record. */
@@ -24,15 +27,16 @@ export interface MigrationState {
   readonly overrides: readonly string[];
 }
 
-export function stateOf({ ledger, records }: KnownRuns): MigrationState {
+export function stateOf(known: KnownRuns): MigrationState {
   const checks: string[] = [];
   const warnings: string[] = [];
-  for (const { device, isLeaving } of ledger.oldDevices)
-    if (isLeaving && !ledger.checks.has(device.serial))
-      warnings.push(`No check of ${device.name} is recorded, so nothing here shows that it can go.`);
-  if (ledger.checks.size + warnings.length === 0)
-    warnings.push('No check is recorded, so nothing here shows that a device can go.');
-  for (const check of ledger.checks.values()) {
+  const verdicts = deviceVerdicts(known);
+  if (verdicts.length === 0) warnings.push('No check is recorded, so nothing here shows that a device can go.');
+  for (const { device: name, check, laterRuns: later } of verdicts) {
+    if (check === null) {
+      warnings.push(`No check of ${name} is recorded, so nothing here shows that it can go.`);
+      continue;
+    }
     const { device, at, open, total, simulated } = check;
     const found = open === 0 ? 'no object' : `${count(open)} of ${keys(total, 'object')}`;
     (open === 0 ? checks : warnings).push(
@@ -41,17 +45,13 @@ export function stateOf({ ledger, records }: KnownRuns): MigrationState {
     checks.push(...check.notes);
     if (simulated.length > 0)
       warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
-    const later = runsAfter(check, records);
     if (later.length > 0)
       warnings.push(
         `The check of ${device.name} is outdated, because these runs have worked since: ${later.join(', ')}.`,
       );
   }
-  return { checks, warnings, overrides: overrideSentences(records) };
+  return { checks, warnings, overrides: overrideSentences(known.records) };
 }
-
-const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
-  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
 
 /** The items of `record` can be read until `close` is called. */
 export interface OpenRun {
@@ -73,7 +73,8 @@ export async function* migrationFiles({ home, known, all, state, openRun }: Migr
   const found = overviewOf(known);
   // These files are the evidence that the overview suggests.
   const overview = found.next?.startsWith('evidence') ? { ...found, next: null } : found;
-  yield { name: 'report.html', content: inBlocks(allRunsPage(all, overview, state.warnings)) };
+  const page = allRunsPage(all, { overview, verdicts: deviceVerdicts(known), build: await runningBuild() });
+  yield { name: 'report.html', content: inBlocks(page) };
   // The page names the SHA-256 of this list.
   yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };
   all.latest.clear();

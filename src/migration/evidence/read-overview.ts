@@ -4,12 +4,28 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { AllRuns } from '../../report/all-runs.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { forEachRun, knownRuns, unreadableRuns } from '../../session/project/read-ledger.ts';
+import type { KnownRuns } from '../../standing/known-runs.ts';
 import { type Overview, overviewOf } from '../../standing/overview.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+import { deviceVerdicts } from '../../standing/verdicts.ts';
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
-export async function overviewIn(home: string, use?: (record: RunRecord) => Promise<void>): Promise<Overview> {
-  const known = await knownRuns(home, use);
+export async function overviewIn(home: string): Promise<Overview> {
+  return await overviewOfKnown(home, await knownRuns(home));
+}
+
+/** Writes the page of the whole migration. `collected` has the runs, if the caller has read them already. */
+export async function* migrationPageIn(home: string, collected?: AllRuns): AsyncIterable<string> {
+  const [{ allRunsPage }, { runningCode }] = await Promise.all([
+    import('../../report/all-runs-page.ts'),
+    import('./build.ts'),
+  ]);
+  const all = collected ?? new AllRuns();
+  const known = await knownRuns(home, collected === undefined ? (record) => all.add(record) : undefined);
+  const overview = await overviewOfKnown(home, known);
+  yield* allRunsPage(all, { overview, verdicts: deviceVerdicts(known), build: runningCode() });
+}
+
+async function overviewOfKnown(home: string, known: KnownRuns): Promise<Overview> {
   const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
   const overview = overviewOf({ ...known, manifest });
   if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)

@@ -33,6 +33,7 @@ import { otherObjectsOf } from '../../session/runs/take-inventory.ts';
 import { standsAlone } from '../check/check-device.ts';
 import { PlannedRoutes } from './planned-routes.ts';
 import {
+  byName,
   type Destination,
   replacingStage,
   type Successor,
@@ -101,7 +102,10 @@ export async function surveyDevice(
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
     const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
-    const replaced = surveyed.filter((key) => awaitsSuccessor(key, ledger)).map(({ record }) => record);
+    const replaced = surveyed
+      .filter((key) => awaitsSuccessor(key, ledger))
+      .sort(byName)
+      .map(({ record }) => record);
     const replacedSigners = await signersAmong(source, replaced);
     const signers = signerSentences(source, replacedSigners);
     const found = { source, targets, keys: surveyed, certificates, signers, replacedSigners };

@@ -7,6 +7,7 @@ import type { DeviceDescription } from '../../device/adapter.ts';
 import { keys as inWords } from '../../encoding/quantities.ts';
 import { keyKind, shownLabel } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
+import { simulatedNote } from '../../report/html.ts';
 import { keyList, type ListedKey } from '../../report/key-list.ts';
 import { html } from '../../report/markup.ts';
 import { attention, facts, type KeyRow, pageLines, signatureLines } from '../../report/page.ts';
@@ -32,13 +33,15 @@ const rowOf = ({ record, route, reason, concerns }: SurveyedKey): KeyRow => ({
 
 function listed(key: SurveyedKey): ListedKey {
   const [label = '', type = '', route = '', id = '', why = ''] = rowOf(key).cells;
-  return { group: `${route} (${why})`, cells: [label, type, id] };
+  return { group: route, detail: `Why: ${why}.`, cells: [label, type, id] };
 }
 
 export interface SurveyedDevice {
   readonly device: Pick<DeviceDescription, 'name' | 'label' | 'manufacturer' | 'model' | 'serial' | 'trust'>;
   /** Names of the devices that the keys may go to. */
   readonly targets: readonly string[];
+  /** Names of the simulated devices among the surveyed device and the targets. */
+  readonly simulated: readonly string[];
   readonly keys: readonly SurveyedKey[];
   /** Full sentences about what the routes do not show. */
   readonly remarks?: readonly string[];
@@ -89,6 +92,7 @@ export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<strin
   const where = targets.length === 0 ? '' : ` to ${targets.join(' or ')}`;
   yield* pageLines({
     title: `Survey of ${device.name}`,
+    banner: simulatedNote(surveyed.simulated)[0],
     subtitle: `Survey · ${device.name} · ${at.toISOString().slice(0, 19).replace('T', ' ')} UTC`,
     sentence: isFinished
       ? `Nothing is left to do for the ${inWords(keys.length)} on ${device.name}.`

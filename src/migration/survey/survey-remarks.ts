@@ -13,6 +13,7 @@ import { nameOfKey } from '../../plan/replaced-signers.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../../session/caller.ts';
+import { byName } from './survey.ts';
 import { type DeviceSurvey, surveyDevice } from './survey-device.ts';
 
 export interface RemarkedSurvey extends DeviceSurvey {
@@ -35,6 +36,7 @@ export async function surveyWithRemarks(
   });
   return {
     ...survey,
+    keys: survey.keys.toSorted(byName),
     remarks: [...(survey.signers ?? []), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
   };
 }

@@ -6,7 +6,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../device/adapter.ts';
-import { canReadData, type KeyRecord, locatorName, usesIn } from '../../keys/key-record.ts';
+import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../keys/key-record.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { STAGES } from '../../playbook/migration-file.ts';
@@ -120,6 +120,19 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     return { record, ...choice, concerns };
   });
 }
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+/** Devices list their keys in any order. The collator finds `a1` and `a01` equal, so the last comparison has bytes. */
+export function byName({ record: one }: SurveyedKey, { record: other }: SurveyedKey): number {
+  const byLabel = collator.compare(one.label, other.label);
+  if (byLabel !== 0) return byLabel;
+  const [first, second] = [sortText(one), sortText(other)];
+  if (first === second) return 0;
+  return first < second ? -1 : 1;
+}
+
+const sortText = (key: KeyRecord): string => [key.locator.label, key.id, key.class, keyKind(key)].join(' ');
 
 const publicKey = (isHalf: boolean): Choice => ({
   route: 'nothing',

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
-import { AllRuns, allRunsCsv, allRunsJson, allRunsPage } from '../../../src/report/all-runs.ts';
+import { AllRuns, allRunsCsv, allRunsJson } from '../../../src/report/all-runs.ts';
+import { allRunsPage } from '../../../src/report/all-runs-page.ts';
 import { overviewOf } from '../../../src/standing/overview.ts';
 import { readRunRecord } from '../../../src/standing/run-record.ts';
 import { anItem, collect } from '../../support/journal-fixtures.ts';
@@ -50,8 +51,10 @@ test('the report on all runs takes the state of each key from the last run that 
     recordedRun(1, 'copy', [arrived(aRecord('arrived')), stored(aRecord('new'), 'pending')]),
   );
   const overview = overviewOf({ ledger, records: [], unreadable: all.unreadable });
-  const page = (await collect(allRunsPage(all, overview))).join('\n');
+  const build = { version: '1.2.3', commit: 'c0ffee', code: 'ab'.repeat(32) };
+  const page = (await collect(allRunsPage(all, { overview, verdicts: [], build }))).join('\n');
   expect(page).toContain('<h1>1 of 2 keys is on the target.</h1>');
+  expect(page).toMatch(/keyferry 1\.2\.3.*<code>c0ffee<\/code>/);
   expect(page).toContain('Run third cannot be read.');
   expect(openPage(page).rows()[2]?.slice(0, 3)).toEqual(['lost', 'aes-256', 'needs attention']);
 });

@@ -1,0 +1,72 @@
+/** Writes a report, a list or a page into a file, and makes sure that nobody's own work is lost by that. */
+import { constants, copyFileSync, existsSync } from 'node:fs';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { readRegularFile } from '../storage/read-file.ts';
+import { freshFolder, writeWholeFile } from '../storage/write-file.ts';
+import { escapeControls } from './terminal/display-width.ts';
+
+export type Lines = AsyncIterable<string> | Iterable<string>;
+
+/**
+ * Says what happens to a file that has the name of the output. `keep-copy` is for an earlier output that somebody may
+ * have edited: it is replaced after it has been copied to another name.
+ */
+export type ExistingFile = 'replace' | 'keep-copy' | 'refuse';
+
+export const beginsWith = (path: string, start: string): boolean =>
+  readRegularFile(path, start.length).toString('latin1').startsWith(start);
+
+/** `start` is the text with which the new output begins, and `otherStarts` are those of the command's other formats. */
+export function judgeByStart(path: string, start: string, otherStarts: readonly string[] = []): ExistingFile {
+  if (beginsWith(path, start)) return 'replace';
+  return otherStarts.some((other) => beginsWith(path, other)) ? 'keep-copy' : 'refuse';
+}
+
+/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
+const BLOCK_CHARACTERS = 65_536;
+
+/**
+ * Writes the whole file or nothing. `judge` is called if the file exists. Resolves to a sentence about the copy of
+ * that file, which begins with a separator, or to an empty text.
+ */
+export async function writeOutput(path: string, lines: Lines, judge: () => ExistingFile): Promise<string> {
+  let failure: unknown;
+  async function* blocks(): AsyncIterable<string> {
+    let text = '';
+    try {
+      for await (const line of lines) {
+        text += `${line}\n`;
+        if (text.length < BLOCK_CHARACTERS) continue;
+        yield text;
+        text = '';
+      }
+    } catch (error) {
+      failure = error;
+      throw error;
+    }
+    yield text;
+  }
+  try {
+    const existing = existsSync(path) ? judge() : 'replace';
+    if (existing === 'refuse')
+      throw new KeyferryError('file-unreadable', `${path} exists and is not an earlier report; it was left as it is.`, {
+        hint: 'Choose another name with --out.',
+      });
+    const copy = existing === 'keep-copy' ? await copyAside(path) : null;
+    await writeWholeFile(path, blocks());
+    return copy === null ? '' : `. The earlier file is kept as ${escapeControls(copy)}`;
+  } catch (error) {
+    // The file is not to blame if the report itself cannot be made.
+    if (error === failure || error instanceof KeyferryError || !(error instanceof Error)) throw error;
+    throw new KeyferryError('output-unwritable', `The report cannot be written to ${path}: ${error.message}`, {
+      hint: 'Choose another file with --out, or free some space.',
+      cause: error,
+    });
+  }
+}
+
+async function copyAside(path: string): Promise<string> {
+  const copy = await freshFolder(`${path}.earlier`);
+  copyFileSync(path, copy, constants.COPYFILE_EXCL);
+  return copy;
+}

@@ -1,0 +1,43 @@
+/** Says for each old device what its last recorded check has found, and whether that result still counts. */
+import type { CheckSummary } from '../ledger/ledger.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { lastWorkOf, type RunRecord } from './run-record.ts';
+
+export interface DeviceVerdict {
+  /** The name of the old device. */
+  readonly device: string;
+  /**
+   * The first of these that applies. `uncertain`: some records cannot be read, so nobody knows whether the check is
+   * outdated. `rehearsed`: the device can go, but the check has read simulated devices.
+   */
+  readonly state: 'unchecked' | 'outdated' | 'needed' | 'uncertain' | 'rehearsed' | 'can-go';
+  readonly check: CheckSummary | null;
+  /** The runs that have worked since the check. */
+  readonly laterRuns: readonly string[];
+}
+
+export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
+
+export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): readonly DeviceVerdict[] {
+  const verdicts: DeviceVerdict[] = [];
+  for (const { device, isLeaving } of ledger.oldDevices)
+    if (isLeaving && !ledger.checks.has(device.serial))
+      verdicts.push({ device: device.name, state: 'unchecked', check: null, laterRuns: [] });
+  for (const check of ledger.checks.values()) {
+    const laterRuns = runsAfter(check, records);
+    verdicts.push({ device: check.device.name, state: stateOfCheck(check, laterRuns, unreadable), check, laterRuns });
+  }
+  return verdicts;
+}
+
+function stateOfCheck(
+  check: CheckSummary,
+  laterRuns: readonly string[],
+  unreadable: readonly string[],
+): DeviceVerdict['state'] {
+  if (laterRuns.length > 0) return 'outdated';
+  if (check.open > 0) return 'needed';
+  if (unreadable.length > 0) return 'uncertain';
+  return check.simulated.length > 0 ? 'rehearsed' : 'can-go';
+}
