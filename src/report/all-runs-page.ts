@@ -9,7 +9,7 @@ import type { Overview } from '../standing/overview.ts';
 import type { RunRecord } from '../standing/run-record.ts';
 import type { DeviceVerdict } from '../standing/verdicts.ts';
 import { type AllRuns, allRunsCsv, resultOf, targetDeviceOf } from './all-runs.ts';
-import { auditSummary, checkSentences, missingChecks } from './audit-summary.ts';
+import { auditSummary, missingChecks, verdictSentences } from './audit-summary.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import type { LatestItem } from './latest-items.ts';
 import { html, type Markup } from './markup.ts';
@@ -77,7 +77,7 @@ function notesOf(items: readonly LatestItem[], { overview, verdicts }: PageFacts
     if (stored.state !== 'migrated') continue;
     for (const note of stored.item.notes) (isRoutineNote(note) ? routine : notable).add(stored.item.label, [note]);
   }
-  const inVerdict = new Set(verdicts.flatMap(checkSentences));
+  const inVerdict = new Set(verdicts.flatMap(verdictSentences));
   const knowledge = overview.knowledge.filter((sentence) => !inVerdict.has(sentence));
   return html`${bullets([...notable.sentences, ...knowledge])}<div class="soft">${bullets(routine.sentences)}</div>`;
 }

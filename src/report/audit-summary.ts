@@ -7,7 +7,7 @@ import { overridesOf, type RunRecord } from '../standing/run-record.ts';
 import { followedPlans, isAboutWholePlan } from '../standing/signed-plans.ts';
 import type { DeviceVerdict } from '../standing/verdicts.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { facts } from './page.ts';
+import { bullets, facts } from './page.ts';
 
 /** A line names at most this many keys or runs. */
 const NAMED = 12;
@@ -20,7 +20,7 @@ function headingOf({ device, state }: DeviceVerdict): string {
     case 'unchecked':
       return `No check of ${device} is recorded, so nothing here shows that it can go.`;
     case 'outdated':
-      return `The check of ${device} is outdated, so nothing here shows that it can go.`;
+      return `No current check shows that ${device} can go.`;
     case 'needed':
       return `${device} cannot go yet.`;
     case 'uncertain':
@@ -32,16 +32,23 @@ function headingOf({ device, state }: DeviceVerdict): string {
   }
 }
 
-/** Returns what the check has found, with its limits. */
-export function checkSentences({ device, check, laterRuns }: DeviceVerdict): readonly string[] {
+function checkSentences({ device, check, laterRuns }: DeviceVerdict): readonly string[] {
   if (check === null) return [];
-  const { at, open, total, simulated, notes } = check;
+  const { at, open, total, simulated } = check;
   const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
   const sentences = [`The check of ${time(at)} found ${found} for which ${device} was needed.`];
-  if (laterRuns.length > 0) sentences.push(`These runs have worked since: ${named(laterRuns)}.`);
-  if (simulated.length > 0) sentences.push(`The check has read simulated devices: ${simulated.join(', ')}.`);
-  return [...sentences, ...notes];
+  if (laterRuns.length > 0)
+    sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);
+  if (simulated.length > 0)
+    sentences.push(`The check of ${device} has read simulated devices: ${simulated.join(', ')}.`);
+  return sentences;
 }
+
+/** Returns the sentences below the heading of a verdict, so that other parts of the page need not repeat them. */
+export const verdictSentences = (verdict: DeviceVerdict): readonly string[] => [
+  ...checkSentences(verdict),
+  ...(verdict.check?.notes ?? []),
+];
 
 function styleOf({ state }: DeviceVerdict): string {
   if (state === 'can-go') return 'verdict good';
@@ -52,8 +59,12 @@ function verdictBoxes(verdicts: readonly DeviceVerdict[]): Content {
   if (verdicts.length === 0)
     return html`<div class="verdict"><p><b>No check is recorded, so nothing here shows that a device can go.</b></p></div>`;
   return verdicts.map((verdict) => {
-    const details = checkSentences(verdict).map((sentence) => html`<p>${sentence}</p>`);
-    return html`<div class="${styleOf(verdict)}"><p><b>${headingOf(verdict)}</b></p>${details}</div>`;
+    const notes = verdict.check?.notes ?? [];
+    const limits =
+      notes.length === 0
+        ? ''
+        : html`<p><strong>Before ${verdict.device} goes, consider this:</strong></p>${bullets(notes)}`;
+    return html`<div class="${styleOf(verdict)}"><p><b>${headingOf(verdict)}</b></p><p>${checkSentences(verdict).join(' ')}</p>${limits}</div>`;
   });
 }
 
@@ -110,7 +121,7 @@ function exportableLines({ exportable, packingRuns, unclearRuns }: Exposures): r
   if (packingRuns.length > 0) lines.push(`These runs have written wrapped keys into files: ${named(packingRuns)}.`);
   if (unclearRuns.length > 0)
     lines.push(`The records do not say whether the new keys of these runs are exportable: ${named(unclearRuns)}.`);
-  if (lines.length === 0) lines.push('The recorded runs have left no escrow copy, and no key with extractable: true.');
+  if (lines.length === 0) lines.push('The records show no escrow copy, and no new key that is exportable.');
   return lines;
 }
 
@@ -131,7 +142,7 @@ export function auditSummary(
     ['Who signed', signerLines(records)],
     ['Plaintext', plaintext],
     ['Exportable copies', exportableLines(exposures)],
-    ['Old ciphertexts', [...exposures.otherFormats].map((reason) => html`<b>${reason}.</b>`)],
+    ['Ciphertexts', [...exposures.otherFormats]],
     ['Overrides', overrideSentences(records)],
   ])}</div>`;
 }

@@ -2,6 +2,7 @@
 import { type MigrationPlan, mayExpose, type SavedStage } from '../plan-model/migration-plan.ts';
 import { isConverting } from '../playbook/migration-file.ts';
 import { type Content, html, type Markup } from './markup.ts';
+import { bullets } from './page.ts';
 
 /** These adapters are for key services, which have their own format of ciphertext. */
 const KEY_SERVICES = ['kms', 'vault'];
@@ -32,8 +33,9 @@ function limitsOf({ head }: MigrationPlan, working: readonly SavedStage[]): read
 export function backingOut(plan: MigrationPlan, working: readonly SavedStage[]): Markup {
   if (working.length === 0) return html`<p>This plan changes nothing, so there is nothing to take back.</p>`;
   const { from } = plan.head;
+  const limits = limitsOf(plan, working);
   return html`<ol><li>Point the applications back to ${from}, whose keys this plan leaves in place. keyferry cannot see which device an application uses.</li>
 <li>Undo the runs one by one with <code>keyferry rollback RUN</code>, and begin with the newest. With <code>--dry-run</code>, the command only shows what it would do.</li></ol>
-<ul>${limitsOf(plan, working).map((limit) => html`<li>${limit}</li>`)}</ul>
-<p>This way back ends when the old keys are destroyed, or when ${from} is given away.</p>`;
+${limits.length === 0 ? '' : html`<p>The way back has these effects and limits:</p>${bullets(limits)}`}
+<p>The way back ends when the old keys are destroyed, or when ${from} is given away.</p>`;
 }

@@ -245,12 +245,12 @@ function plaintextOf(plan: PlanHead): Markup {
   return html`<div class="verdict"><p>${isForPeople(plan) ? FOR_PEOPLE : here}</p></div>`;
 }
 
-export const simulatedNote = (names: readonly string[]): readonly string[] =>
-  names.length === 0
-    ? []
-    : [
-        `${names.join(' and ')} ${names.length === 1 ? 'is' : 'are'} simulated, so this is a rehearsal, not a real migration.`,
-      ];
+export function simulatedNote(names: readonly string[]): readonly string[] {
+  const last = names.at(-1);
+  if (last === undefined) return [];
+  const subject = names.length === 1 ? `${last} is` : `${names.slice(0, -1).join(', ')} and ${last} are`;
+  return [`${subject} simulated, so this is a rehearsal, not a real migration.`];
+}
 
 function courseOf(record: RunRecord, found: KeyFacts): Markup {
   const { sessions, startedAt } = record;

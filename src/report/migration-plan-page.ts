@@ -25,8 +25,8 @@ import { waveTable } from './wave-table.ts';
 const RESULTS = {
   copied: { name: 'will be copied', style: 'moved' },
   replaced: { name: 'will be replaced by new keys', style: 'to-do' },
-  done: { name: 'need nothing more', style: 'already-there' },
-  stays: { name: 'stay behind', style: 'cannot-leave' },
+  done: { name: 'will need nothing more', style: 'already-there' },
+  stays: { name: 'will stay behind', style: 'cannot-leave' },
   blocked: { name: 'blocked', style: 'failed' },
 } as const;
 type Result = keyof typeof RESULTS;
@@ -188,7 +188,7 @@ function whatStays({ head }: MigrationPlan, lines: readonly ObjectLine[]): reado
   const sentences = [...reasonsOf(lines, 'stays')];
   if (replaced.length > 0)
     sentences.unshift(
-      `${quantity(replaced.length, 'old key')} (${namesAndMore(replaced, 3)}): a successor is no copy. Keep ${head.from} as long as data or verifiers need such a key.`,
+      `${quantity(replaced.length, 'old key')} (${namesAndMore(replaced, 3)}): the successors have other key material. Keep ${head.from} as long as data or verifiers need such a key.`,
     );
   if (blocked > 0) sentences.push(`${quantity(blocked, 'blocked object')}, for the reasons above.`);
   return sentences;

@@ -46,7 +46,7 @@ figcaption { display: flex; justify-content: space-between; gap: 1rem; font-size
 .notes { border-color: var(--line); color: var(--soft); margin-top: .5rem; }
 .verdict { border-color: var(--open); margin-bottom: .75rem; break-inside: avoid; }
 .verdict.good { border-color: var(--good); } .verdict.open { border-color: var(--bad); }
-.verdict p { margin: .125rem 0; } .verdict b { font-size: 1.125rem; }
+.verdict p, .verdict ul { margin: .25rem 0; } .verdict b { font-size: 1.125rem; }
 .answers { margin: 1rem 0; } .answers dl { row-gap: .625rem; } .answers dd div + div { margin-top: .25rem; }
 .detail { font-weight: 400; color: var(--soft); overflow-wrap: anywhere; }
 ul, ol { margin: .5rem 0; padding-left: 1.5rem; }
@@ -56,6 +56,7 @@ ul, ol { margin: .5rem 0; padding-left: 1.5rem; }
 dl { display: grid; grid-template-columns: max-content 1fr; gap: .25rem 1.5rem; margin: 0; }
 dd { margin: 0; overflow-wrap: anywhere; }
 .wide { overflow-x: auto; }
+.wide + .wide, .wide + p:empty + .wide { margin-top: 1rem; }
 table { border-collapse: collapse; width: 100%; font-size: .875rem; }
 th, td { text-align: left; vertical-align: top; padding: .375rem 1.25rem .375rem 0; border-bottom: 1px solid var(--line); white-space: nowrap; }
 td.long { white-space: normal; overflow-wrap: anywhere; min-width: 6rem; }
@@ -79,6 +80,7 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
 @media screen and (max-width: 60rem) {
   table, .keys { font-size: .75rem; } th, td { padding-right: .75rem; } .keys td { white-space: normal; }
 }
+@media screen and (min-width: 60rem) { .keys tr:not(:has(td:nth-child(9))) td[title] { white-space: nowrap; } }
 @media screen { .paper { display: none; } }
 @media print {
   @page { size: A4; margin: 14mm 16mm; }
@@ -92,7 +94,7 @@ input { font: inherit; color: inherit; background: var(--card); border: 1px soli
   .signatures { grid-template-columns: repeat(3, 1fr); padding-top: 2.5rem; }
   figure, tr, dd, footer { break-inside: avoid; }
   footer.long { break-before: page; break-inside: auto; }
-  .paper td, .paper th { padding-right: .625rem; } .paper td + td { white-space: normal; } .paper { margin-bottom: 1.5rem; }
+  .paper td, .paper th { padding-right: .625rem; } .paper tr:has(td:nth-child(7)) td + td { white-space: normal; } .paper { margin-bottom: 1.5rem; }
   .screen, #live { display: none; }
 }
 `;

@@ -1,4 +1,4 @@
-/** Collects from the runs what auditors ask about key material: what was in plaintext, and which copies can be exported. */
+/** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { OWN_FORMAT } from '../keys/differences.ts';
 import { isEscrow, type PlanDevice, type PlanHead } from '../plan-model/model.ts';
@@ -37,7 +37,7 @@ export class Exposures {
   readonly packingRuns: string[] = [];
   /** The runs that have created keys, and whose inputs do not say whether these are exportable. */
   readonly unclearRuns: string[] = [];
-  /** The reasons why copies cannot read the ciphertexts of their old keys. */
+  /** Sentences about new keys that have another format of ciphertext than their old keys. */
   readonly otherFormats = new Set<string>();
 
   /** May read the items of the record, so its journal must be open. */
@@ -47,7 +47,8 @@ export class Exposures {
     const { kind, noun } = workOf(plan);
     if (noun !== 'key' || counts.migrated + (counts.replaced ?? 0) + counts.needsAttention === 0) return;
     for (const { attribute, reason } of plan.differences ?? [])
-      if (attribute === OWN_FORMAT) this.otherFormats.add(reason);
+      if (attribute === OWN_FORMAT)
+        this.otherFormats.add(`Some new keys have another format of ciphertext than their old keys. ${reason}.`);
     if (kind === 'pack' || kind === 'package') this.packingRuns.push(run);
     if (kind !== 'move' && kind !== 'replace' && kind !== 'other') return;
     const isExportable = makesExportableKeys(plan);

@@ -45,6 +45,9 @@ test('the evidence has what people have said, and warns that AWS KMS cannot read
   await fixture.fill('disk-', 1);
   await fixture.fill('locked-', 1, { isExportable: false });
   fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }');
+  expect((await fixture.keyferry('plan', '--format', 'html')).stdout).toMatch(
+    /How to back out.*target has encrypted with a copy cannot be decrypted.*cannot undo that a computer has seen/s,
+  );
   expect((await fixture.migrate(4, '--allow-plaintext')).simulated).toEqual(['source', 'target', 'spare']);
   const { stdout } = await fixture.keyferry('migrate', '--cut-over', '--yes');
   expect(stdout).toMatch(/Recorded: your applications no longer use 1 replaced key\.\nsource can go/);
@@ -59,6 +62,13 @@ test('the evidence has what people have said, and warns that AWS KMS cannot read
   expect(read('report.html')).toMatch(/nothing, says Anna Berg.*the applications no longer use 1 replaced key/s);
   expect(read('report.html')).toMatch(/"moved \(spare\)".*"moved \(target\)"/s);
   expect(read('report.html')).not.toContain('spare (target)');
+  const [answers, attention] = read('report.html').split('<h2>');
+  expect(answers).toMatch(/class="verdict">.*reads only its own format of ciphertext/);
+  expect(answers).toMatch(/has seen key bytes in plaintext<\/b> in run \S+ The run was for 1 key: disk-0001\./);
+  expect(answers).toContain('1 exportable copy on the escrow device spare');
+  expect(answers).not.toContain('The records do not say');
+  expect(attention).toMatch(/^What needs attention<\/h2>\s*<div class="attention none">Nothing\.<\/div>\s*$/);
+  expect(read('report.html')).toMatch(/<h2>Notes<\/h2>\s*.*gets alias\//);
   expect(read('keys.csv').match(/,disk-0001,.*/g)).toEqual([
     expect.stringMatching(/,moved,spare$/),
     expect.stringMatching(/,moved,target$/),

@@ -11,6 +11,8 @@ import { type SurveyedDevice, surveyPage } from '../../src/migration/survey/surv
 import { AllRuns } from '../../src/report/all-runs.ts';
 import { allRunsPage } from '../../src/report/all-runs-page.ts';
 import { htmlReport } from '../../src/report/html.ts';
+import { html } from '../../src/report/markup.ts';
+import { pageLines } from '../../src/report/page.ts';
 import { planPage } from '../../src/report/plan-page.ts';
 import { overviewOf } from '../../src/standing/overview.ts';
 import { type RunRecord, readRunRecord } from '../../src/standing/run-record.ts';
@@ -234,6 +236,44 @@ describe('pages with long labels, with text in other scripts and with line break
       expect(page.errors).toEqual([]);
     },
   );
+});
+
+test('all columns of the keys of a whole migration fit into a window of 1,200 pixels', PATIENCE, async () => {
+  const row = {
+    Label: 'payments-master-0001',
+    Type: 'aes-256',
+    State: 'already there (cluster)',
+    'Source id': 'ab'.repeat(16),
+    'Target id': 'ab'.repeat(16),
+    KCV: 'a63056',
+    'Compared by': 'encrypt-ecb (same)',
+    Why: 'private keys are not wrappable by partition policy',
+    URI: 'pkcs11:serial=SIM3829c0e64462;object=payments-master-0001;type=secret-key',
+    Wave: 'second wave',
+    Owner: 'PKI Operations',
+    Run: '20261231-020119-02eeaf',
+  };
+  const lines = pageLines({
+    title: 'Keys',
+    subtitle: '',
+    sentence: 'Keys',
+    shares: [],
+    sections: [],
+    columns: Object.keys(row),
+    keys: [row],
+    rowOf: (key) => ({ style: 'moved', cells: Object.values(key) }),
+    closing: ['End', html``],
+  });
+  const page = await browser.open(saved('wide.html', [...lines].join('\n')));
+  await page.send('Emulation.setDeviceMetricsOverride', {
+    width: 1200,
+    height: 900,
+    deviceScaleFactor: 1,
+    mobile: false,
+  });
+  expect(await page.evaluate(LABELS)).toEqual([row.Label]);
+  const hidden = "document.querySelector('.wide').scrollWidth - document.querySelector('.wide').clientWidth";
+  expect(await page.evaluate(hidden)).toBe(0);
 });
 
 test('the page of a plan needs no network either', PATIENCE, async () => {
