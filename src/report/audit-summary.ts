@@ -84,7 +84,8 @@ function planLines(records: readonly RunRecord[]): readonly Content[] {
   const plans = followedPlans(records);
   if (plans.length === 0) return ['No run has followed a saved plan of the whole migration.'];
   const lines: Content[] = plans.map(({ digest, runs, signatures }) => {
-    const signers = signatures.length === 0 ? 'Nobody has signed it.' : `Signed by ${approversIn(signatures)}.`;
+    const signers =
+      signatures.length === 0 ? 'No signature is recorded for it.' : `Signed by ${approversIn(signatures)}.`;
     return html`<code>${digest}</code><br>${signers} ${quantity(runs.length, 'run')} followed this plan.`;
   });
   const others = records.filter(({ plan }) => plan.migrationPlan === undefined).length;

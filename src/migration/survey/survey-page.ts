@@ -117,7 +117,7 @@ export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<strin
       [
         'The device',
         facts([
-          ['Token', [device.label]],
+          ['Token', device.label === '' ? [] : [device.label]],
           ['Model', [`${device.manufacturer} ${device.model}`.trim()]],
           ['Serial number', [device.serial]],
           ['Kind', [device.trust]],
