@@ -1,6 +1,6 @@
 /**
- * Does everything that can be done now for a migration: it plans, asks for confirmation, runs the stages, and checks the
- * devices. It has no state of its own, and goes by what the devices and the ledger show, so it is always safe to
+ * Does everything that can be done now for a migration: it plans, asks for confirmation, runs the stages, and checks
+ * the devices. It has no state of its own, and goes by what the devices and the ledger show, so it is always safe to
  * repeat. It never switches off or destroys a key.
  */
 

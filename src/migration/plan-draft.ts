@@ -124,7 +124,10 @@ export class PlanDraft {
       formsOfName(item.source.row?.values.key ?? '').some((form) => keys.has(form));
   }
 
-  /** `kept` are the stages that the migration still has, and `asks` the words of its tasks. Writes the plan if `out` is set. */
+  /**
+   * `kept` are the stages that the migration still has, and `asks` the words of its tasks. Writes the plan if `out` is
+   * set.
+   */
   async finish(
     kept: Iterable<Stage>,
     asks: readonly string[],

@@ -17,7 +17,7 @@ import type { Progress } from '../standing/next-command.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject } from '../standing/open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
-import { endOfWaitingTime, type RetirementStep, RetirementSteps } from '../standing/retirement.ts';
+import { endOfWaitingTime, nextStepOfSeen, type RetirementStep } from '../standing/retirement.ts';
 import { isOver } from '../standing/run-record.ts';
 import { lastStatement } from '../standing/standing.ts';
 import { newTask, type Task, type TaskKind, type TaskObject } from '../standing/tasks.ts';
@@ -162,9 +162,9 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const migration = await followedBy(work, ledger);
   const { own, listed } = await ownKeys(work, objects, { serial, ledger });
   const needed = own.filter(({ result }) => !FINDINGS[result.finding].mayGo);
-  const steps = new RetirementSteps(ledger);
+  const stepOf = (key: KeyView): RetirementStep => nextStepOfSeen(key, ledger.find(key));
   const ready = own.filter(({ result }) => FINDINGS[result.finding].mayGo).map(({ key }) => key);
-  const byStep = groupBy(ready, (key) => steps.ofSeen(key));
+  const byStep = groupBy(ready, stepOf);
   const before = (step: RetirementStep): readonly KeyView[] => byStep.get(step) ?? [];
 
   const standing = {
@@ -184,7 +184,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const step = options.step ?? STEPS.find((each) => before(each).length > 0);
   // A key that has missed an earlier step goes into the plan too, which then says so.
   const isDue = (next: RetirementStep): boolean => (options.skipWait && step === 3 ? next === 3 : next <= (step ?? 0));
-  const due = ready.filter((key) => isDue(steps.ofSeen(key)));
+  const due = ready.filter((key) => isDue(stepOf(key)));
   const { keys, unstated, input } =
     step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: undefined };
   const tasks = remedied(

@@ -31,14 +31,15 @@ export interface MigrationEdit {
   readonly lines: readonly string[];
 }
 
-/** Returns undefined if there is nothing to add, or if the file is no longer a map in YAML. */
+/** Returns undefined if the file has all these lines already, or if the file is no longer a map in YAML. */
 export function editOf(file: string, additions: readonly Addition[]): MigrationEdit | undefined {
   if (additions.length === 0) return undefined;
   const before = linesOf(decodeText(readSource(file), file, new Problems()) ?? '');
   const draft = Draft.of(before);
   if (draft === undefined) return undefined;
   draft.add(additions);
-  return { file, ...difference(before, draft.lines) };
+  const change = difference(before, draft.lines);
+  return change.lines.length === 0 ? undefined : { file, ...change };
 }
 
 function linesOf(text: string): string[] {
@@ -79,7 +80,10 @@ class Draft {
   }
 
   add(additions: readonly Addition[]): void {
-    const inSection = (name: Addition['section']) => additions.filter(({ section }) => section === name);
+    // A choice that somebody has pasted and not chosen is not offered a second time.
+    const present = new Set(this.lines.map((line) => line.trim()));
+    const added = additions.filter((addition) => !present.has(lineOf(addition, '')));
+    const inSection = (name: Addition['section']) => added.filter(({ section }) => section === name);
     const sections = (['inputs', 'trust'] as const).filter((name) => inSection(name).length > 0);
     const missing = sections.filter((name) => this.#field(name) === undefined);
     for (const name of sections) if (!missing.includes(name)) this.#extend(name, inSection(name));

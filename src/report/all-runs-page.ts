@@ -1,4 +1,5 @@
 /** Writes the page of a whole migration, for the evidence, `report --all` and `overview`. */
+
 import { createHash } from 'node:crypto';
 import { count, time } from '../encoding/quantities.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
@@ -7,6 +8,7 @@ import { isEscrow } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Overview } from '../standing/overview.ts';
 import type { RunRecord } from '../standing/run-record.ts';
+import { wordsOf } from '../standing/task-words.ts';
 import type { DeviceVerdict } from '../standing/verdicts.ts';
 import { type AllRuns, allRunsCsv, resultOf, targetDeviceOf } from './all-runs.ts';
 import { auditSummary, missingChecks, verdictSentences } from './audit-summary.ts';
@@ -82,6 +84,14 @@ function notesOf(items: readonly LatestItem[], { overview, verdicts }: PageFacts
   return html`${bullets([...notable.sentences, ...knowledge])}<div class="soft">${bullets(routine.sentences)}</div>`;
 }
 
+/** The other tasks of a migration stand under "What needs attention". */
+function nextOf({ next, standing, concerns }: Overview): Markup {
+  const tasks = standing?.tasks.filter(({ kind }) => concerns.every(({ task }) => task !== kind)) ?? [];
+  const sentences =
+    standing === undefined ? [] : [...tasks.map((task) => wordsOf(task, standing.migration)), ...standing.next.before];
+  return html`${bullets(sentences)}<p>The next command is <code>keyferry ${next ?? ''}</code></p>`;
+}
+
 const COLUMNS = [...KEY_COLUMNS, 'Wave', 'Owner', 'Run'];
 const STATE = COLUMNS.indexOf('State');
 
@@ -118,6 +128,7 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
     shares: auditSummary(verdicts, records, exposures),
     sections: [
       ['What needs attention', attention([...concernTexts(overview), ...missingChecks(verdicts)], [])],
+      ...(overview.next === null ? [] : [['What comes next', nextOf(overview)] as const]),
       ...(overview.total === 0 ? [] : [['How far the migration has come', stagesPicture(overview)] as const]),
       ...(waves === null ? [] : [['The waves that runs have worked on', waves] as const]),
       ['Who approved what', approvalsOfAll(records, overview)],

@@ -298,7 +298,9 @@ export interface MigrationDocument extends OpenWorkDocument {
   /** `done` is about this command and the keys of its list or wave. `check` is about the whole old device. */
   readonly state: 'planned' | 'done' | 'waiting' | 'blocked' | 'paused' | 'failed';
   readonly stages: readonly StageDocument[];
-  /** Only in a plan of `migrate`: the sentences of all stages about what cannot be undone, with their counts added up. */
+  /**
+   * Only in a plan of `migrate`: the sentences of all stages about what cannot be undone, with their counts added up.
+   */
   readonly cannotBeUndone?: readonly string[] | undefined;
   /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
   readonly withoutStage?: StageDocument['blocked'] | undefined;

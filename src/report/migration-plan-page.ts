@@ -221,6 +221,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   const blocks = blocksOf(plan, lines);
   const [simulated] = simulatedNote(head.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name));
   const hidden = lines.length - PRINTED_KEYS;
+  const asks = (head.asks ?? []).map((text) => html`<li>${text}</li>`);
   const sections: readonly (readonly [string, Content])[] = [
     ['What will happen', whatHappens(plan, working)],
     ...(waves === null ? [] : [['The waves', waves] as const]),
@@ -234,6 +235,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       'What needs consent',
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
+    ...(asks.length === 0 ? [] : [['What the whole migration will ask for', html`<ol>${asks}</ol>`] as const]),
     ...(blocks.length === 0
       ? []
       : [['What is blocked', html`<div class="attention">${bullets(blocks)}</div>`] as const]),

@@ -19,7 +19,7 @@ import type { KnownRuns } from './known-runs.ts';
 import type { OpenWork } from './open-work.ts';
 import type { PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
-import { endOfWaitingTime, type RetirementStep, RetirementSteps } from './retirement.ts';
+import { endOfWaitingTime, nextStepOf, type RetirementStep } from './retirement.ts';
 import { lastWorkOf, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
@@ -164,8 +164,7 @@ function unusedName(stem: string, ending = ''): string {
 function retirement({ known: { ledger }, migration, settled }: Situation): NextCommand | undefined {
   const { from, to, old, choices } = migration;
   if (!canSwitchOffKeys(from) || settled.length === 0) return undefined;
-  const steps = new RetirementSteps(ledger);
-  const isNeeded = (step: RetirementStep): boolean => settled.some((key) => steps.of(key) === step);
+  const isNeeded = (step: RetirementStep): boolean => settled.some((key) => nextStepOf(key) === step);
   if (isNeeded(1)) {
     const when = `When the applications use ${to.name}, stop the old keys from encrypting and signing.`;
     return { command: 'retire --step 1', before: [when], step: 1 };
@@ -244,9 +243,8 @@ function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null 
       arrival !== null && ['moved', 'replaced', 'retired', 'openTrust', 'otherFormat'].includes(place),
   );
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
-  const steps = new RetirementSteps(ledger);
   for (const step of [1, 2] as const) {
-    const group = groups.find(({ keys }) => keys.some(({ entry }) => steps.of(entry) === step));
+    const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
     if (group !== undefined) return `run ${playbookFor(STAGES[`retire-${step}`], group.route, trustInput(group.keys))}`;
   }
   const [unused] = groups;

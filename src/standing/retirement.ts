@@ -2,39 +2,24 @@
 import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
 import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
 import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
-import type { Ledger } from '../ledger/ledger.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
-export class RetirementSteps {
-  readonly #ledger: Ledger;
-  /** Public keys encrypt too, so these private keys need step 1 even if they only decrypt. */
-  readonly #withEncryptingHalf = new Set<KeyEntry>();
+/** Goes by the ledger alone. */
+export function nextStepOf(entry: KeyEntry): RetirementStep {
+  const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
+  return isUnseen ? 1 : nextStepOfSeen({ locator: entry.locator, uses: usesNow(entry) }, entry);
+}
 
-  constructor(ledger: Ledger) {
-    this.#ledger = ledger;
-    for (const half of ledger.keys()) {
-      if (half.locator.class !== 'public' || !encrypts(usesNow(half))) continue;
-      const owner = ledger.privateKeyOf(half.locator);
-      if (owner !== undefined && !owner.isSwitchedOff) this.#withEncryptingHalf.add(owner);
-    }
-  }
-
-  /** Goes by the ledger alone. */
-  of(entry: KeyEntry): RetirementStep {
-    const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
-    return isUnseen ? 1 : this.#stepOf(usesNow(entry), entry);
-  }
-
-  /** For a key that was read from its device a moment ago. */
-  ofSeen(key: KeyView): RetirementStep {
-    return this.#stepOf(key.uses, this.#ledger.find(key));
-  }
-
-  #stepOf(uses: readonly Usage[], entry: KeyEntry | undefined): RetirementStep {
-    if (encrypts(uses) || (entry !== undefined && this.#withEncryptingHalf.has(entry))) return 1;
-    return uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
-  }
+/** For a key whose uses are known. `entry` has the facts about it, if there are any. */
+export function nextStepOfSeen(
+  { locator, uses }: Pick<KeyView, 'locator' | 'uses'>,
+  entry: KeyEntry | undefined,
+): RetirementStep {
+  // A private key that decrypts has a public key that encrypts, and only step 1 looks at that key.
+  const hasEncryptingHalf = locator.class === 'private' && (uses.includes('decrypt') || uses.includes('unwrap'));
+  if (encrypts(uses) || (hasEncryptingHalf && entry?.isSwitchedOff !== true)) return 1;
+  return uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
 }
 
 const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));

@@ -1,6 +1,6 @@
 /**
- * Says where a migration stands: which tasks are open, and which command comes next. It goes by the ledger and the files
- * of the migration, and reads no device, so all commands and pages agree.
+ * Says where a migration stands: which tasks are open, and which command comes next. It goes by the ledger and the
+ * files of the migration, and reads no device, so all commands and pages agree.
  */
 import { resolve } from 'node:path';
 import { quoted } from '../encoding/shell-word.ts';
@@ -45,7 +45,9 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   return { migration, tasks: withRemedies(all, migration, { wave: next.wave }), next };
 }
 
-/** Step 3 asks for the statement about other data, even if every key has a copy. `unstated` are the keys without one. */
+/**
+ * Step 3 asks for the statement about other data, even if every key has a copy. `unstated` are the keys without one.
+ */
 export function lastStatement(
   unstated: readonly Pick<KeyView, 'locator' | 'versionOf' | 'versions'>[],
 ): readonly Task[] {

@@ -1,8 +1,10 @@
 /** Puts a task into words. All screens, pages and documents use these sentences. */
+
 import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
+import { whyNoStatement } from '../keys/statement.ts';
 import { returnAdvice } from '../ledger/way-back.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { NAMED_OBJECTS } from './open-work.ts';
@@ -54,7 +56,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   certificates,
   'file-cut-over': (task, { to }) =>
     `When the applications change to ${to.name}, put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
-  data: (task, migration) => `Data may still need ${oldKeys(task)}. ${waysForData(migration)}`,
+  data: oldData,
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
@@ -65,7 +67,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `${from.name} is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
-    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it with elsewhere.${columnFor('elsewhere', migration)}`,
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it with elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
   destruction: () =>
     'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement elsewhere.',
 };
@@ -99,6 +101,12 @@ function certificates(task: Task, { choices }: FollowedMigration): string {
   return `${need} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
 }
 
+function oldData(task: Task, migration: FollowedMigration): string {
+  const isUnlisted = !task.isDue && migration.manifests.length === 0;
+  const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
+  return `Data may still need ${oldKeys(task)}. ${waysForData(migration)}${options}`;
+}
+
 function otherFormat(task: Task, migration: FollowedMigration): string {
   const { from, to } = migration;
   const keys = which(task, task.isDue ? 'moved key' : 'key');
@@ -110,7 +118,7 @@ function otherFormat(task: Task, migration: FollowedMigration): string {
 
 function waysForData(migration: FollowedMigration): string {
   const { from, to, manifests } = migration;
-  const column = columnFor('elsewhere', migration);
+  const column = `${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
     return `If ${lists} all of it, say so with elsewhere.${column}`;
@@ -119,6 +127,11 @@ function waysForData(migration: FollowedMigration): string {
     ? 'that data in a manifest under data'
     : 'its data keys (DEKs) in a manifest under deks';
   return `List ${listing}. Then say with elsewhere that there is no other data.${column}`;
+}
+
+function refusedStatement({ choices: { inputs } }: FollowedMigration): string {
+  const why = inputs.elsewhere ? whyNoStatement(inputs.elsewhere, 'elsewhere') : null;
+  return why === null ? '' : ` The present text under elsewhere does not count, because ${why}.`;
 }
 
 const columnFor = (column: string, { choices }: FollowedMigration): string =>

@@ -110,13 +110,12 @@ test('devices says that AWS KMS generates successors', async () => {
   expect((await toKms().keyferry('devices', 'target')).stdout).toMatch(/generates +only successors/);
 });
 
-test('a warning that counts keys stands for each stage, also if the counts are equal', async () => {
+test('a warning that several stages share stands once, and counts all their keys', async () => {
   const fixture = toKms();
   await fixture.fill('disk-', 1);
   await fixture.fill('web-', 1, { type: 'ec-p256' });
   const { stdout } = await fixture.keyferry('migrate', '--dry-run');
-  expect(stdout.match(/(?<=The copy of 1 key can never be exported again\. )\(.*\)/g)).toEqual([
-    '(to-kms)',
-    '(yubihsm-to-kms-symmetric)',
+  expect(stdout.match(/^.*can never be exported again.*$/gm)).toEqual([
+    'Cannot be undone: The copies of 2 keys can never be exported again.',
   ]);
 });

@@ -41,6 +41,7 @@ it(
     const result = await search(player, {
       sequences: migrationSequences(),
       seed: SEED,
+      comparesScreens: true,
       isEnough(passed) {
         if (passed.length % REPORT_EVERY === 0) report(figuresOf(passed));
         return failures >= MAX_FAILURES || passed.filter(editsAndMigrates).length >= SEQUENCES;

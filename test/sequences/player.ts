@@ -9,11 +9,13 @@
  * | `fail DEVICE CALL KIND N` | makes the Nth such call fail in the commands of the next step |
  * | `finish` | follows the screens to the end of the job |
  */
+
 import { rmSync } from 'node:fs';
 import { causeAccident, isAccident, writeAsApplication } from './accidents.ts';
 import { CERTIFICATES, certify, removeCertificates } from './certificates.ts';
 import { type CommandLine, type Device, Fixture } from './fixture.ts';
 import { DAY_MS } from './history.ts';
+import { requireOneAnswer } from './laws/one-answer.ts';
 import { FILE_NAMES, MANIFEST, manifestText } from './listed-files.ts';
 import { Operator } from './operator.ts';
 import { editPapers, newPapers, writeMigration } from './papers.ts';
@@ -38,20 +40,25 @@ export interface PlayOptions {
   readonly commandLine?: CommandLine;
   /** The sequence goes on after a violation whose message does not match. */
   readonly wanted?: RegExp;
+  /** True if a sequence of a migration ends with the fifth law. */
+  readonly comparesScreens?: boolean;
 }
 
 export class Player {
   readonly #snapshots = new Snapshots();
 
   /** Rejects with a `Violation` if keyferry does wrong. */
-  async play({ theme, victim, start, steps }: Sequence, { commandLine, wanted }: PlayOptions = {}): Promise<Outcome> {
+  async play({ theme, victim, start, steps }: Sequence, options: PlayOptions = {}): Promise<Outcome> {
+    const { commandLine, wanted, comparesScreens } = options;
     const stages: Snapshot[] = [];
     for (let stage = 0; stage <= start; stage += 1) stages.push(await this.#stage(theme, stage));
     const history = this.#snapshots.restore(await this.#stage(theme, start));
     const referee = new Referee(new Fixture(this.#snapshots.fixtureDir, THEMES[theme], history, commandLine), wanted);
     await this.#perform(referee, steps, { victim, saved: stages });
     await new Operator(referee).suggestion('home');
-    return { canGo: referee.canGo, destroyed: referee.destroyed, left: referee.truth.source.length };
+    const outcome = { canGo: referee.canGo, destroyed: referee.destroyed, left: referee.truth.source.length };
+    if (comparesScreens && THEMES[theme].migration !== undefined) await requireOneAnswer(referee);
+    return outcome;
   }
 
   /** Creates the fixture of a theme that needs no recipe. It takes the place of the last fixture. */

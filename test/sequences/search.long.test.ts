@@ -57,7 +57,7 @@ describe('sequences of commands and accidents', () => {
     ['migrations', migrationSequences],
   ])('loses nothing, and promises nothing false, in generated sequences of %s', async (_name, generate) => {
     const isEnough = ({ length }: readonly unknown[]): boolean => length >= SEQUENCES;
-    const result = await search(player, { sequences: generate(), seed: SEED, isEnough });
+    const result = await search(player, { sequences: generate(), seed: SEED, isEnough, comparesScreens: true });
     requireNoFailure(result, SEED);
     expect(destroying(result.passed)).toBeGreaterThan(0);
   });

@@ -46,17 +46,17 @@ function keeping(env: Environment, columns: number | null): KeptOutput {
 }
 
 /**
- * A terminal whose user answers y to each question. stdout and stderr share its text, in their order. The text has no
- * progress, because a terminal erases that line.
+ * A terminal whose user gives one answer to each question. stdout and stderr share its text, in their order. The text
+ * has no progress, because a terminal erases that line.
  */
-function terminal(env: Environment, columns: number | null): Streams {
+function terminal(env: Environment, columns: number | null, answer: string): Streams {
   const stdin = Object.assign(new PassThrough(), { isTTY: true }) as unknown as NodeJS.ReadStream;
   const screen = keeping(env, columns);
   const stream = new Writable({ write: (_chunk, _encoding, done) => done() }) as NodeJS.WriteStream;
   const write = async (text: string): Promise<void> => {
     const isYesOrNo = /\[y\/n\] $/i.test(text);
-    await screen.write(isYesOrNo ? `${text}y\n` : text);
-    if (isYesOrNo) setImmediate(() => stdin.push('y\n'));
+    await screen.write(isYesOrNo ? `${text}${answer}\n` : text);
+    if (isYesOrNo) setImmediate(() => stdin.push(`${answer}\n`));
     // No answer comes to another question.
     else if (/[:?] $/.test(text)) setImmediate(() => stdin.push(null));
   };
@@ -101,6 +101,13 @@ export async function keyferry(args: readonly string[], columns: number | null =
   return { code, signal: null, stdout: stdout.text(), stderr: stderr.text(), json: resultIn(stdout.text()) };
 }
 
+interface ScreenOptions {
+  readonly columns?: number;
+  readonly isOnScreen?: boolean;
+  /** The answer to each question on the terminal. Default: y. */
+  readonly answer?: string;
+}
+
 let lastCommand: Promise<unknown> = Promise.resolve();
 
 /**
@@ -109,14 +116,14 @@ let lastCommand: Promise<unknown> = Promise.resolve();
  */
 export function runCli(
   args: readonly string[],
-  { cwd, env, columns, isOnScreen }: CliOptions & { readonly columns?: number; readonly isOnScreen?: boolean },
+  { cwd, env, columns, isOnScreen, answer = 'y' }: CliOptions & ScreenOptions,
 ): Promise<Said> {
   const result = lastCommand.then(async () => {
     const before = { cwd: process.cwd(), env: { ...process.env } };
     process.chdir(cwd);
     setEnvironment({ ...before.env, NO_COLOR: '1', ...env });
     try {
-      return await keyferry(args, columns, isOnScreen === true ? terminal : pipes);
+      return await keyferry(args, columns, isOnScreen === true ? (...streams) => terminal(...streams, answer) : pipes);
     } finally {
       process.chdir(before.cwd);
       setEnvironment(before.env);

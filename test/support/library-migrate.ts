@@ -8,6 +8,7 @@ const OPTIONS = {
   home: { type: 'string', default: '.keyferry' },
   wave: { type: 'string' },
   yes: { type: 'boolean' },
+  'dry-run': { type: 'boolean', default: false },
   'allow-plaintext': { type: 'boolean', default: false },
   'cut-over': { type: 'boolean', default: false },
 } as const;
@@ -26,6 +27,7 @@ export async function migrateByLibrary(args: readonly string[], { cwd }: { reado
     const outcome = await session.migrate(resolve(cwd, 'migration.yaml'), {
       allowPlaintext: values['allow-plaintext'],
       cutOver: values['cut-over'],
+      dryRun: values['dry-run'],
       ...(values.wave !== undefined && { wave: values.wave }),
       ...(plan !== undefined && { plan: resolve(cwd, plan) }),
     });

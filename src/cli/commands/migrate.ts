@@ -57,8 +57,12 @@ export async function migrate(
 ): Promise<number> {
   const options = { ...given, plan };
   const listsObjects = options.dryRun && options.items === true && plan === undefined;
-  if (options.out !== undefined || options.html !== undefined || listsObjects)
+  if (options.out !== undefined || options.html !== undefined || listsObjects) {
+    const { warnAboutName } = await import('../output-name.ts');
+    await warnAboutName(shell, options.out, 'plan');
+    await warnAboutName(shell, options.html, 'html');
     return await (await import('./migration-plan.ts')).planMigration(shell, options);
+  }
   const { exitCode } = await attended(
     shell,
     options,

@@ -1,4 +1,5 @@
 /** Makes or shows the plan of a whole migration, for `migrate --out`, `plan` and `plan show`. It changes no device. */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
 import { planDocument } from '../../migration/plan-draft.ts';

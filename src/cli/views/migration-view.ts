@@ -153,10 +153,8 @@ export async function showMigrationPlan(
   notes.push(...obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials]))));
   const work = [
     ...working.map((stage) => escapeControls(stageLine(stage, options))),
-    // Step 2 has work even if it changes no key.
-    ...plan.stages.flatMap((stage) =>
-      working.includes(stage) || stage.stage === 'retire-2' ? unchangedLines(stage) : [],
-    ),
+    // These steps have work even if they change no key.
+    ...plan.stages.flatMap(unchangedLines),
   ];
   const lines = [
     ...headLines(plan, styles, final),

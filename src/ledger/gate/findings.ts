@@ -1,7 +1,6 @@
 /** Lists all answers to the question whether an object is still usable without its old device. */
-import type { Decision } from '../entry.ts';
 
-/** The work for which `migrate` waits. migration/waits.ts has the words. */
+/** The work for which `migrate` waits. standing/object-needs.ts turns it into a task. */
 export type Awaited =
   | 'move'
   | 'uses'
@@ -280,10 +279,5 @@ export type Finding = keyof typeof TABLE;
 export const FINDINGS: Readonly<Record<Finding, Properties>> = TABLE;
 
 /** True if the old device is no longer needed for this object. */
-export const isCleared = ({
-  finding,
-  decision,
-}: {
-  readonly finding: Finding;
-  readonly decision?: Decision;
-}): boolean => FINDINGS[finding].mayGo || decision !== undefined;
+export const isCleared = ({ finding, decision }: { readonly finding: Finding; readonly decision?: object }): boolean =>
+  FINDINGS[finding].mayGo || decision !== undefined;

@@ -1,11 +1,15 @@
-/** Defines the tests of the four laws for some rows. The laws of a row share one whole migration. */
+/** Defines the tests of the five laws for some rows. The laws of a row share one whole migration. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { sized } from '../../support/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection } from './corrections.ts';
+import { shuffled } from './covering-array.ts';
 import { nameOf, type Row, SEED } from './features.ts';
 import { requireNothingCleared, type Tally } from './knowing-less.ts';
+import { requireOneAnswer } from './one-answer.ts';
 import { requireSameEnd } from './same-end.ts';
 import { FOLDERS, requireSecondMigration } from './second-migration.ts';
+import { setbacksAt } from './setbacks.ts';
 import { playRow, type WholeMigration } from './whole-migration.ts';
 
 /** The last row may have fewer states than its share, so the others try more. */
@@ -35,6 +39,8 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
 
       for (const mistake of mistakesOf(row))
         it(`law 4: the correction of ${mistake.name} counts`, () => requireCorrection(migration, mistake));
+
+      it('law 5: all screens give one answer', () => requireAgreement(migration));
     });
 
   it(`law 1 has tried at least ${minStates} states`, () => {
@@ -45,4 +51,18 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
     for (const name of exemptions) process.stdout.write(`This exemption was needed: ${name}.\n`);
     expect(states).toBeGreaterThanOrEqual(minStates);
   });
+}
+
+/** The number of setbacks of a row after which the fifth law is tried. */
+const SETBACKS = sized(2, 12);
+
+/** Tries each moment of the migration, and setbacks of the state in which the old device can go. */
+async function requireAgreement({ player, beginning, moments, cleared, retired, turn }: WholeMigration): Promise<void> {
+  for (const snapshot of [beginning, ...moments.map((moment) => moment.snapshot), retired])
+    await requireOneAnswer(player.restore(snapshot));
+  for (const { steps, victim } of shuffled(setbacksAt(player.restore(cleared)), turn).slice(0, SETBACKS)) {
+    const referee = player.restore(cleared);
+    await player.continue(referee, steps, victim);
+    await requireOneAnswer(referee);
+  }
 }

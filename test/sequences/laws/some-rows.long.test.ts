@@ -1,4 +1,4 @@
-/** Plays two of the seeded rows under the four laws. The soak tests in this folder play all rows. */
+/** Plays two of the seeded rows under the five laws. The soak tests in this folder play all rows. */
 import { describeLaws } from './describe-laws.ts';
 import { ROWS } from './features.ts';
 

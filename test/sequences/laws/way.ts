@@ -68,7 +68,9 @@ export class Way {
       const said = await this.#type(['migrate', ...args, ...this.#consents, '--yes']);
       if (said.signal !== null) continue;
       const screen = screenOf(said);
-      const consent = consents.find((each) => screen.includes(each) && !this.#consents.includes(each));
+      const consent = consents.find(
+        (each) => new RegExp(`keyferry migrate.* ${each}`).test(screen) && !this.#consents.includes(each),
+      );
       if (/approval-request|approvalRequest/.test(screen)) {
         const [, run = SAVED_PLAN] = /Run (\S+) waits for signatures/.exec(screen) ?? [];
         await this.#operator.sign('home', run);

@@ -1,0 +1,112 @@
+/**
+ * Law 5: all screens give one answer.
+ *
+ * Directly after a `check`, `migrate --dry-run`, `retire`, `overview`, the report and the library agree on counts,
+ * dates and the next step. That step is never a command which has just changed nothing, unless a person must act first.
+ */
+import type { MigrationDocument, OpenTask } from '../../../src/report/documents.ts';
+import { migrateByLibrary } from '../../support/library-migrate.ts';
+import type { Referee } from '../referee.ts';
+import { isToken } from '../stores.ts';
+import { CHECK, itemsOf } from './end.ts';
+
+interface OverviewDocument {
+  readonly total: number;
+  readonly counts: Readonly<Record<string, number>>;
+  readonly openWork?: readonly OpenTask[];
+  readonly waitingTimeEnds?: string;
+  readonly next: string | null;
+}
+
+/** The library and the pages do not repeat the options of the command line. */
+const plain = (command: string | null | undefined): string | null =>
+  command?.replace(/^keyferry /, '').replaceAll(/ (?:--home|-m) \S+/g, '') ?? null;
+
+const nextOn = (screen: string): string | null => plain([...screen.matchAll(/^ {2}Next: (.*)$/gm)].at(-1)?.[1]);
+
+const textOf = (page: string): string =>
+  page
+    .replaceAll(/<[^>]*>/g, '')
+    .replaceAll(/&#(\d+);/g, (_, code: string) => String.fromCodePoint(Number(code)))
+    .replaceAll('&quot;', '"')
+    .replaceAll('&amp;', '&');
+
+/**
+ * A plan counts some tasks by its stages, and foresees more. The statements and certificates are the same everywhere.
+ */
+const COUNTED = ['certificates', 'data', 'trust', 'escrow-device'];
+
+/** Leaves the fixture after the next step. A check or a plan that refuses to work promises nothing. */
+export async function requireOneAnswer(referee: Referee): Promise<void> {
+  const { fixture } = referee;
+  const type = (...args: readonly string[]) => referee.keyferry('home', args);
+  const problems: string[] = [];
+  const compare = (what: string, actual: unknown, expected: unknown): void => {
+    const [is, should] = [JSON.stringify(actual), JSON.stringify(expected)];
+    if (is !== should) problems.push(`${what} is ${is}, and should be ${should}.`);
+  };
+
+  const checked = await type(...CHECK);
+  if (checked.json.total === undefined) return;
+  const overview = (await type('overview', '--json')).json as unknown as OverviewDocument;
+  const { openWork = [], waitingTimeEnds } = overview;
+  const next = plain(overview.next);
+  const open = itemsOf(checked).filter(({ mayGo }) => !mayGo);
+  const named = new Set(openWork.filter(({ what }) => what !== 'last-statement').flatMap(({ objects }) => objects));
+  compare(
+    'The set of open objects in the overview',
+    [...named].sort(),
+    [...new Set(open.map(({ label }) => label))].sort(),
+  );
+  compare('The next step of check', nextOn((await type('check')).stdout), next);
+
+  const page = textOf((await type('report', '--all', '--format', 'html')).stdout);
+  const onPage = [...openWork.map(({ text }) => text), next ?? [], waitingTimeEnds?.slice(0, 10) ?? []].flat();
+  // The report is about runs, so it does not exist before the first one.
+  if (page !== '')
+    compare(
+      'What the report lacks',
+      onPage.filter((text) => !page.includes(text)),
+      [],
+    );
+
+  const plan = (await type('migrate', '--dry-run', '--json')).json as Partial<MigrationDocument>;
+  if (plan.state !== undefined) {
+    const library = (await referee.keyferry('home', ['migrate', '--dry-run'], migrateByLibrary))
+      .json as Partial<MigrationDocument>;
+    const counts = (tasks: readonly OpenTask[] = []) => tasks.map(({ what, count }) => `${what} ${count}`);
+    const due = openWork.filter(({ what, isDue }) => isDue && COUNTED.includes(what));
+    compare('The next step of migrate --dry-run', plain(plan.next), next);
+    compare('The next step of the library', plain(library.next), next);
+    compare('The open work of the library', counts(library.openWork), counts(plan.openWork));
+    compare(
+      'What migrate --dry-run lacks',
+      counts(due).filter((each) => !counts(plan.openWork).includes(each)),
+      [],
+    );
+  }
+
+  const retiring = isToken(fixture.kindOf('source'))
+    ? ((await type('retire', '--json')).json as Partial<MigrationDocument>)
+    : {};
+  if (retiring.standing !== undefined) {
+    compare('The next step of retire', plain(retiring.next), next);
+    compare('The number of open objects in retire', retiring.check?.open, open.length);
+    compare('The number of destroyed keys in retire', retiring.standing.destroyed, overview.counts.destroyed);
+    // `retire` leaves out the keys that are needed again.
+    if (open.length === 0) compare('The end of the waiting time in retire', retiring.waitingTimeEnds, waitingTimeEnds);
+  }
+  referee.require('broken-law', problems);
+  await requireProgress(referee, next);
+}
+
+async function requireProgress(referee: Referee, next: string | null): Promise<void> {
+  // A skipped waiting time would be a loss for the oracle.
+  if (next === null || !/^(migrate|retire)/.test(next) || next.includes('--skip-wait')) return;
+  const { json } = await referee.keyferry('home', [...next.split(' '), '--yes', '--json']);
+  const { runs, cutOverKeys, openWork = [], state, next: again } = json as Partial<MigrationDocument>;
+  const hasChanged = runs === undefined || runs.length > 0 || cutOverKeys !== undefined;
+  const namesPerson = state === 'blocked' || openWork.some(({ isDue, who }) => isDue && who !== 'keyferry');
+  const isStuck = !hasChanged && plain(again) === next && !namesPerson;
+  referee.require('broken-law', isStuck ? [`keyferry ${next} has changed nothing, and suggests itself again.`] : []);
+}
