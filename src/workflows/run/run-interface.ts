@@ -36,6 +36,8 @@ export interface Progress {
 
 export interface RunObserver {
   progress(progress: Progress): void;
+  /** Called when an item has ended, before the next batch of the ramp starts. `progress` follows a timer. */
+  itemEnded?(): void;
   /**
    * Shows one line of text: a phase began, a check passed, an item needs attention. A `routine` notice says only what
    * every good run says.

@@ -256,6 +256,7 @@ export class RunOwner {
     const mover = new Mover(this.#run, moveItem, ({ source }) => {
       this.#rate.finished(this.#run.clock.now());
       if (source.kind === 'file') this.#run.fileBytes.finish(source.path, source.size);
+      this.#run.observer.itemEnded?.();
     });
     if (sharedWork === undefined || only !== null) return await mover.move({ only });
     // If the last owner died, other machines still work on their items, and they have shown already that the route
