@@ -8,7 +8,7 @@ import { EDITIONS, type EditionName } from '../simulators/consoles/editions.ts';
 import { CONSOLE_TOOLS } from '../simulators/consoles/tools.ts';
 import { SERVED_SIMULATORS } from '../simulators/served.ts';
 import { execute, MIGRATION } from './main-commands.ts';
-import { example, optionsOf, type Shell, share, wholeNumber } from './shell.ts';
+import { example, optionsOf, SAMPLE_PREFIX, type Shell, share, wholeNumber } from './shell.ts';
 
 const FILL_TYPES = [
   ...['aes-128', 'aes-192', 'aes-256', 'des3'],
@@ -188,7 +188,7 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
         .choices(FILL_TYPES)
         .default('aes-256'),
     )
-    .option('--prefix <TEXT>', 'the text with which each label begins; keyferry adds a number', 'key-')
+    .option('--prefix <TEXT>', 'the text with which each label begins; keyferry adds a number', SAMPLE_PREFIX)
     .option('--nonextractable-share <F>', 'share of non-exportable keys, from 0 to 1', share, 0)
     .addHelpText(
       'after',

@@ -67,11 +67,15 @@ export function addStartCommands(program: Command, shell: Shell): void {
     .command('demo')
     .summary('show a complete migration on simulated devices')
     .description(
-      'Creates a folder with a devices file and a playbook, fills a simulated HSM with keys, and moves them to another HSM: plan, run, verify, migrate.\n' +
+      'Creates a folder, fills a simulated HSM with keys, and migrates them: from the dry run to the check and the signed evidence.\n' +
         'Prints the command for each step. No real device is touched.',
     )
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--dir <DIR>', 'the folder to create; a number is added if it exists already', 'keyferry-demo')
+    .option(
+      '--to <ADAPTER>',
+      'show the migration to another kind of device; the last line of the demo names the choices',
+    )
     .addHelpText('after', example('keyferry demo --yes'))
     .action(execute(shell, async (command) => (await import('./commands/demo.ts')).demo(shell, optionsOf(command))));
   program

@@ -151,6 +151,9 @@ export function share(text: string): number {
   return value;
 }
 
+/** The labels of sample keys begin with this text, unless `simulator fill` gets another one. */
+export const SAMPLE_PREFIX = 'key-';
+
 /** Formats the examples at the end of a command's help. */
 export const example = (...lines: readonly string[]): string =>
   `\nExample:\n${lines.map((line) => `  ${line}`).join('\n')}\n`;

@@ -286,14 +286,13 @@ describe('an error with --json', () => {
 });
 
 describe('demo --yes --json', () => {
-  test('migrates every key that its plan moves, and gives a reason for each skipped key', async () => {
+  test('migrates every key that its plan moves, and reports that run with the check and the evidence', async () => {
     const cwd = mkdtempSync(join(tmpdir(), 'keyferry-demo-'));
     const demo = await runCli(['demo', '--yes', '--json'], { cwd });
     expect(demo.code, demo.stderr).toBe(0);
     const ended = onlyJson(demo) as { plan: Record<string, number>; summary: Record<string, number>; dir: string };
     expectSummary(ended.summary);
     expect(ended.plan.move).toBeGreaterThan(0);
-    expect(ended.plan.skip).toBeGreaterThan(0);
     expect(ended.summary).toEqual({
       total: ended.plan.total,
       migrated: ended.plan.move,
@@ -304,16 +303,15 @@ describe('demo --yes --json', () => {
       skippedBy: { alreadyThere: ended.plan.duplicate, cannotLeave: ended.plan.skip, leftOut: 0 },
     });
     expect(ended).toMatchObject({ state: 'done', leftovers: [], verified: { same: ended.plan.move, different: 0 } });
-    const inDemo = { cwd: join(cwd, 'keyferry-demo') };
-    const { stdout } = await runCli(['status', '--items', '--json'], inDemo);
-    const items = stdout
-      .trimEnd()
-      .split('\n')
-      .slice(0, -1)
-      .map((line) => JSON.parse(line) as Json);
-    const skipped = items.filter(({ state }) => state === 'skipped');
-    expect(skipped).toHaveLength(ended.summary.skipped ?? -1);
-    for (const { reason } of skipped) expect(reason).toMatch(/extractable/);
+    expect(ended).toMatchObject({
+      seconds: expect.any(Number),
+      dir: 'keyferry-demo',
+      check: { canGo: true },
+      evidencePage: 'keyferry-demo/evidence/report.html',
+    });
+    expect(demo.stderr).toBe('');
+    const status = await runCli(['status', String(demo.json.run), '--json'], { cwd: join(cwd, ended.dir) });
+    expect(status.json).toMatchObject({ state: 'done', summary: ended.summary });
     rmSync(cwd, { recursive: true });
   });
 });

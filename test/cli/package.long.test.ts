@@ -29,7 +29,7 @@ beforeAll(() => {
 test('the package installs on every promised Node version, also with engine-strict, and runs the demo', () => {
   expect(said).toMatch(/^added \d+ packages/m);
   expect(said).not.toContain('EBADENGINE');
-  expect(run(dir, 'npx keyferry demo --yes')).toContain('24 keys compared again: all match their sources');
+  expect(run(dir, 'npx keyferry demo --yes')).toContain('classic can go: none of its 24 objects needs it.');
 });
 
 test('every installed library has the version of the lock file', () => {

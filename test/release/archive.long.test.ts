@@ -101,7 +101,7 @@ test('the archive runs the demo and a whole migration between SoftHSM tokens, wi
   const commands = `PATH=$PWD/bin; keyferry demo --yes; keyferry migrate --yes; keyferry evidence --key ../release.pem`;
   const canIsolate = attempt(job, `${ISOLATED} '${READ_ONLY}'`, env).status === 0;
   const screen = run(job, canIsolate ? `${ISOLATED} '${READ_ONLY}${commands}'` : `set -e; ${commands}`, env);
-  expect(screen).toMatch(/all match their sources.*3 migrated.*old can go/s);
+  expect(screen).toMatch(/classic can go.*3 migrated.*old can go/s);
 
   const build = readJson(job, 'evidence/build.json');
   expect(build).toEqual(readJson(installed, 'build.json'));

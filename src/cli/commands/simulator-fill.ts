@@ -72,8 +72,24 @@ const MANIFEST = 'files.csv';
 export async function simulatorEncrypt(
   shell: Shell,
   name: string,
-  { count, dir, ...options }: CommonOptions & EncryptOptions,
+  options: CommonOptions & EncryptOptions,
 ): Promise<number> {
+  const { count } = options;
+  const manifest = await writeEncryptedFiles(shell, name, options);
+  await shell.io.stdout.write(
+    options.json
+      ? `${JSON.stringify({ device: name, encrypted: count, manifest })}\n`
+      : `Encrypted ${quantity(count, 'file')} with keys that stay on ${name}. ${manifest} lists them.\n`,
+  );
+  return 0;
+}
+
+/** Returns the path of the manifest. */
+export async function writeEncryptedFiles(
+  shell: Shell,
+  name: string,
+  { count, dir, ...options }: CommonOptions & EncryptOptions,
+): Promise<string> {
   const settings = namedDevice(await readDevices(options), name);
   await withSimulator(shell, options, settings, async (device) => {
     const keys = await stayingKeys(device);
@@ -95,13 +111,7 @@ export async function simulatorEncrypt(
       });
     }
   });
-  const manifest = join(dir, MANIFEST);
-  await shell.io.stdout.write(
-    options.json
-      ? `${JSON.stringify({ device: name, encrypted: count, manifest })}\n`
-      : `Encrypted ${quantity(count, 'file')} with keys that stay on ${name}. ${manifest} lists them.\n`,
-  );
-  return 0;
+  return join(dir, MANIFEST);
 }
 
 /** Returns the non-exportable AES keys that may encrypt, in the order of their labels. */

@@ -9,7 +9,7 @@ import { shortName } from '../../session/project/find-run.ts';
 import { type ContinueOptions, continueRun } from '../../session/runs/continue-run.ts';
 import type { Follow } from '../../session/runs/start-run.ts';
 import { isOver } from '../../standing/run-record.ts';
-import type { RunObserver, RunResult } from '../../workflows/engine.ts';
+import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -35,6 +35,19 @@ export function requireNoSignal({ interrupts }: Shell): void {
     );
 }
 
+/** Begins a run, and sends it the signals of the process until it ends. `say` prints a line for the operator. */
+export async function withSignals(
+  { interrupts }: Shell,
+  begin: () => Promise<RunHandle>,
+  say: (text: string) => void,
+): Promise<RunResult> {
+  const deliverSignal = interrupts.defer();
+  const { ended } = await begin()
+    .then((handle) => ({ ended: handle.result.finally(interrupts.hold(handle, say)) }))
+    .finally(deliverSignal);
+  return await ended;
+}
+
 const followingUntil =
   (shell: Shell, options: RunPlace & Verbosity, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
   async (begin) => {
@@ -46,11 +59,11 @@ const followingUntil =
       if (!isBrief || kind !== 'routine') view.observer.notice(text);
     };
     try {
-      const deliverSignal = shell.interrupts.defer();
-      const { ended } = await begin({ ...view.observer, notice })
-        .then((handle) => ({ ended: handle.result.finally(shell.interrupts.hold(handle, (text) => view.say(text))) }))
-        .finally(deliverSignal);
-      const result = await ended;
+      const result = await withSignals(
+        shell,
+        () => begin({ ...view.observer, notice }),
+        (text) => view.say(text),
+      );
       await finish(view, result);
       return result;
     } finally {
@@ -58,12 +71,7 @@ const followingUntil =
     }
   };
 
-/** `extra` returns additional fields for the JSON summary. It is called after the run has ended. */
-export const following = (
-  shell: Shell,
-  options: RunPlace,
-  extra?: (result: RunResult) => Promise<Readonly<Record<string, unknown>>>,
-): Follow =>
+export const following = (shell: Shell, options: RunPlace): Follow =>
   followingUntil(shell, options, async (view, result) => {
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
@@ -71,7 +79,7 @@ export const following = (
       ? await findStanding({ home: options.home, folder: options.folder }, { name: migrationOf(result.plan) })
       : undefined;
     const name = await shortName(options.home, result.run);
-    await view.finished(result, { extra: await extra?.(result), name, isStage: standing !== undefined });
+    await view.finished(result, { name, isStage: standing !== undefined });
     await showStanding(createScreen(shell.io, options.carried), standing, options);
   });
 

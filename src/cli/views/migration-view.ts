@@ -72,7 +72,7 @@ function unchangedLines({ stage, summary: { duplicate } }: StageDocument): strin
 }
 
 /** A migration must have the same inputs in every command, so they belong into its file. */
-const withInputsIn = (file: string, sentence: string): string =>
+export const withInputsIn = (file: string, sentence: string): string =>
   sentence.replace(/use((?: -i \w+=[\w,-]+)+)\.$/, (_all, options: string) => {
     const inputs = options.split(' -i ').slice(1);
     return `write this under inputs in ${file}: ${inputs.map((input) => input.replace('=', ': ')).join(' and ')}`;
@@ -89,7 +89,7 @@ function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationV
   return `  ${isLater ? 'then ' : ''}${stageWork(stage)} (${details.join(', ')})`;
 }
 
-function stageWork(stage: StageDocument): string {
+export function stageWork(stage: StageDocument): string {
   const retiring = RETIREMENT_VERBS[stage.stage];
   if (retiring !== undefined) return `${retiredAmount(stage)} will ${retiring}`;
   const amount = quantity(amountOf(stage), stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);

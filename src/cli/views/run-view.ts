@@ -24,8 +24,6 @@ export interface RunView {
 }
 
 export interface FinishedRun {
-  /** Additional fields for the JSON summary. */
-  readonly extra?: Readonly<Record<string, unknown>> | undefined;
   /** The name of the run in suggested commands. Default: its id. */
   readonly name?: string;
   /** True if the command goes on after the run, so that it suggests nothing. */
@@ -46,9 +44,9 @@ export class RunJson implements RunView {
 
   say(): void {}
 
-  async finished(result: RunResult, { extra }: FinishedRun = {}): Promise<void> {
+  async finished(result: RunResult): Promise<void> {
     if (result.error !== null) await this.#screen.note(failureJson(result.error));
-    await this.#screen.json({ ...summaryJson(result), ...extra });
+    await this.#screen.json(summaryJson(result));
   }
 }
 
@@ -80,7 +78,7 @@ export class RunHuman implements RunView {
   }
 }
 
-function resultText(result: RunResult, { styles }: Screen): string[] {
+export function resultText(result: RunResult, { styles }: Screen): string[] {
   const { counts, run, state, plan, skippedBy } = result;
   // After a second Ctrl-C, the run is still in the middle of a phase.
   const isCutOff = result.error?.code === 'interrupted' && state !== 'paused';

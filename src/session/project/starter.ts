@@ -1,6 +1,6 @@
 /**
  * The files with which a new folder starts. They are copied from the package, where tests run them. For each kind of
- * migration, playbooks/starter.json lists the files and the keys that `demo` generates.
+ * migration, playbooks/starter.json lists the files. It also describes the migrations that `demo` shows.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { pathExists, writeWholeFile } from '../../storage/write-file.ts';
 import { packagedPlaybook, packagedSchemas } from '../package-files.ts';
 import { treeOf } from './read-devices.ts';
 
-/** Names of the adapters. Default: those of the first route in starter.json, which the demo also uses. */
+/** Names of the adapters. Default: those of the first route in starter.json. */
 export interface RouteWish {
   readonly from?: string;
   readonly to?: string;
@@ -41,16 +41,31 @@ interface StarterSimulator {
   readonly settings?: Readonly<Record<string, string>>;
 }
 
+/** One migration that the command `demo` can show. */
+export interface StarterDemo {
+  readonly title: string;
+  /** Names of the adapters. */
+  readonly from: string;
+  readonly to: string;
+  /** The sample keys on the old device. */
+  readonly keys: Omit<FillRequest, 'prefix'>;
+  /**
+   * The first run is interrupted when this many keys have moved. It must be the end of a batch of the playbook's ramp,
+   * because only then is no other key under way.
+   */
+  readonly interruptAfter?: number;
+  /** The number of files under non-exportable keys, and the statement that no other data needs these keys. */
+  readonly data?: { readonly files: number; readonly statement: string };
+  /** The name of the device that gets the escrow copies. */
+  readonly escrow?: string;
+}
+
 export interface Starter {
   readonly routes: readonly StarterRoute[];
   /** By the names of their adapters. `init` can pair them although they have no route. */
   readonly simulators: Readonly<Record<string, StarterSimulator>>;
-  /** The device that the demo fills with the keys in `fill`. */
-  readonly source: string;
-  readonly target: string;
-  readonly fill: readonly FillRequest[];
-  /** Keys on the target that do not belong to the migration and must not change. */
-  readonly foreign: readonly FillRequest[];
+  /** The first one is the default. */
+  readonly demos: readonly StarterDemo[];
 }
 
 export interface StarterFiles {
