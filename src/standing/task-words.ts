@@ -90,8 +90,8 @@ function lostUses(task: Task): string {
     usersIn(task.values).length === 0
       ? ''
       : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
-  const lack = task.isDue ? 'lack' : 'will lack';
-  return `The new keys for ${which(task, 'key')} ${lack} ${task.values.join(', ')}.${sharing} If no application needs that, accept it with allow_lost.`;
+  const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${task.values.join(', ')}.`;
+  return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow_lost.`;
 }
 
 function certificates(task: Task, { choices }: FollowedMigration): string {

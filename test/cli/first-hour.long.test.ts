@@ -121,7 +121,7 @@ describe('a survey', () => {
     const plans = await follow(run, survey);
     expect(plans).toContain('3 of 5 keys will move');
     expect(plans).toContain('2 of 2 keys will be replaced');
-    expect(plans).toContain('the playbook must set the subject');
+    expect(plans).toContain('its CSR needs a subject');
   });
 
   test('recommends the playbook of this folder if somebody has edited it', async () => {

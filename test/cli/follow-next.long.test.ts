@@ -1,4 +1,5 @@
 /** A newcomer does both named jobs from `init` to the signed evidence, and types only what "Next" says. */
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import { SHIPPED } from '../../src/playbook/shipped.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
 import { MigrationFixture } from '../support/migration-fixture.ts';
+import { lastBlockOn, pasted } from '../support/pasted-block.ts';
 
 const nextOf = (screen: string): string => [...screen.matchAll(/^ {2}Next: keyferry (.*)$/gm)].at(-1)?.[1] ?? '';
 
@@ -36,6 +38,15 @@ class Newcomer {
     const text = readFileSync(join(this.fixture.dir, name), 'utf8');
     expect(text).toMatch(from);
     this.fixture.write(name, text.replace(from, to));
+  }
+
+  /** Pastes the block with which a command that waits has ended, and fills it in. */
+  paste(screen: string): void {
+    const block = lastBlockOn(screen.slice(screen.lastIndexOf('Waiting:')));
+    if (block === undefined) return;
+    const lines = block.lines.map((line) => line.replace('REASON', 'it is unused').replace('NAME', 'Anna'));
+    const file = readFileSync(join(this.fixture.dir, 'migration.yaml'), 'utf8');
+    this.fixture.write('migration.yaml', pasted(file, { ...block, lines }));
   }
 
   /** These commands change nothing, so they run in a subfolder. Each must suggest the same. */
@@ -96,10 +107,7 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
   expect((await fixture.keyferry('overview')).stderr).toContain('keyferry migrate --wave pilot');
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('survey')).stdout), async (screen) => {
-    if (screen.includes('Data may still need')) newcomer.edit('migration.yaml', /# ( +elsewhere: .*)NAME/, '$1Anna');
-    const [trust] = /trust: \[.*/.exec(screen) ?? [];
-    if (trust !== undefined)
-      newcomer.edit('migration.yaml', /$/, `${trust.replace('REASON, says NAME', 'it is unused, says Anna')}\n`);
+    newcomer.paste(screen);
     if (screen.includes('It needs two approvers'))
       newcomer.edit(
         'devices.yaml',
@@ -112,7 +120,6 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
     'migrate --wave pilot',
     'migrate --wave pilot --allow-plaintext',
     'migrate --wave pilot --cut-over',
-    'migrate --wave pilot',
     'migrate --wave rest',
     'migrate --wave rest',
     'retire --step 1',

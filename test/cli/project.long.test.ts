@@ -59,9 +59,7 @@ test('a plan file is named while it has work, and the rest needs a new plan', as
     [[], '--allow-plaintext'],
     [['--allow-plaintext'], '--cut-over'],
   ] as const)
-    expect(await screen(...given)).toContain(
-      `run: keyferry migrate friday.plan ${due}\n  Next: keyferry migrate friday.plan ${due}\n`,
-    );
+    expect(await screen(...given)).toContain(`\n  Next: keyferry migrate friday.plan ${due}\n`);
   expect(await screen('--cut-over')).toMatch(/needs a new plan.\n {2}Next: keyferry migrate --wave 2 --out 2.plan\n$/);
 });
 

@@ -61,6 +61,8 @@ export async function requireOneAnswer(referee: Referee): Promise<void> {
   compare('The next step of check', nextOn((await type('check')).stdout), next);
 
   const page = textOf((await type('report', '--all', '--format', 'html')).stdout);
+  // The source of the page would fill the report of a failure.
+  fixture.transcript.pop();
   const onPage = [...openWork.map(({ text }) => text), next ?? [], waitingTimeEnds?.slice(0, 10) ?? []].flat();
   // The report is about runs, so it does not exist before the first one.
   if (page !== '')
