@@ -148,6 +148,11 @@ explanation:
 | \`canGo\` | True only if nothing on the old device is still needed. |
 | \`open\` | The number of objects for which you still need the old device. |
 | \`waitingFor\` | The things that people must do before the migration can continue. |
+| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../1-start/migrate.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
+| \`edit\` | The block of YAML for these tasks, if they need one. Its \`lines\` belong into \`file\`, after the line \`afterLine\`, in place of \`replacedLines\` lines. |
+| \`next\` | The next command, or null if nothing is left. |
+| \`cannotBeUndone\` | In a plan of \`migrate\`: the sentences about what cannot be undone. |
+| \`waitingTimeEnds\` | In \`retire\` and \`overview\`: when the last key that is switched off may be destroyed, in ISO 8601. |
 | \`summary.total\` | The number of all keys or files in the plan or run. |
 | \`summary.skippedBy\` | The number of skipped keys for each reason. |
 | \`summary.replaced\` | The number of keys that were replaced by a new key. The field is absent if no key was replaced. |
