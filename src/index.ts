@@ -10,4 +10,5 @@ export { KeyferryError } from './errors/keyferry-error.ts';
 export { describeMigration, type MigrationDescription } from './library/describe-migration.ts';
 export { openSession } from './library/open-session.ts';
 export type * from './library/session.ts';
+export type { MigrationEdit } from './playbook/migration-edit.ts';
 export type * from './report/documents.ts';

@@ -148,7 +148,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     await withSigningKeys(fixture);
     const unnamed = await fixture.keyferry('plan', 'replace-signing-keys.yaml', '-i', 'folder=requests', '--json');
     expect([unnamed.code, lastJson(unnamed).summary]).toMatchObject([3, { block: 2 }]);
-    expect(unnamed.stdout).toContain('the old key has no certificate, so the playbook must set the subject');
+    expect(unnamed.stdout).toContain('the old key has no certificate, so its CSR needs a subject');
 
     const looks = async (device: string): Promise<readonly string[]> => {
       const keys = (await fixture.keys(device)) as unknown as Readonly<Record<string, string>>[];

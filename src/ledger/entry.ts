@@ -209,6 +209,8 @@ export class KeyEntry {
   declare hasOtherFormat: true | undefined;
   /** Set if the key has a CA certificate or a self-signed one, so that verifiers may have stored it. */
   declare isTrustAnchor: true | undefined;
+  /** Set if a run has written a CSR for the successor. */
+  declare hasRequest: true | undefined;
   /** When the copy expires according to the newest check, in milliseconds since the epoch. */
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */

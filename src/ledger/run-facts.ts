@@ -126,6 +126,8 @@ class RunFacts {
   readonly #compared = new Map<number | null, Fingerprint>();
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
+  /** The items for whose successors the run has written a CSR. */
+  readonly #requested = new Set<number | null>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
   readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
@@ -281,6 +283,8 @@ class RunFacts {
     for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
       if (entry.kind === 'intent') this.#generating.add(entry.call.item);
       else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate-request') }))
+      if (entry.kind === 'outcome' && entry.result === 'applied') this.#requested.add(entry.call.item);
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -467,6 +471,7 @@ class RunFacts {
       state: isLost ? 'lost' : 'holds',
     });
     if (isReplaced && record.versions !== undefined) entry.replacedVersion = record.versions.latest;
+    if (isReplaced && this.#requested.has(stored.item.index)) entry.hasRequest = true;
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
       entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }

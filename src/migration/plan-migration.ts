@@ -54,7 +54,9 @@ export async function planMigration(
   }
   planned.dropFinishedData();
 
-  const foreseen = foreseenBy(found, planned, stageTasks, given);
+  // A plan file names the signatures that it lacks by itself.
+  const isAsked = ({ kind }: Task): boolean => saved === undefined || kind !== 'signatures';
+  const foreseen = foreseenBy(found, planned, stageTasks, given).filter(isAsked);
   // The words of the tasks need only the files of the migration, and no facts.
   const migration = await followedBy(work, new Ledger());
   const openWork = openWorkJson(remedied(work, foreseen, migration), migration);

@@ -65,7 +65,8 @@ export interface OtherObject extends Listing {
   readonly type: string;
   /**
    * `done`: it needs nothing more. `stays`: it remains only on the old device. `half`: it is a public key that
-   * counts with its pair or as an object that is no key, or it is a version that moves with its key.
+   * counts with its pair or as an object that is no key, a version that moves with its key, or something else that no
+   * check counts, such as a login.
    */
   readonly fate: 'done' | 'stays' | 'half';
   readonly reason: string;

@@ -11,7 +11,7 @@ import { table } from './page.ts';
 
 const MILESTONES = {
   arrived: ['Moved or replaced', 'with a copy or a successor on the target'],
-  finished: ['Data and certificates', 'with no known data or certificate outstanding'],
+  finished: ['Data and certificates', 'for which no known data, certificate or verifier needs the old key'],
   decryptOnly: ['Stopped encrypting', 'no longer able to encrypt or sign on the old device'],
   switchedOff: ['Switched off', 'no longer usable on the old device'],
   destroyed: ['Destroyed', 'deleted from the old device'],

@@ -42,9 +42,9 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
   uses: lostUses,
   signatures: () => '',
-  move: (task, { to }) => `${which(task, 'object')} must still be brought to ${to.name}, which migrate does.`,
+  move: (task, { to }) => `migrate must still bring ${which(task, 'object')} to ${to.name}.`,
   plaintext: (task) =>
-    `${amountOf(task)} must pass through this computer in plaintext. Allow that with --allow-plaintext.`,
+    `Give --allow-plaintext, because ${amountOf(task)} must pass through this computer in plaintext.`,
   escrow: (task, { choices }) =>
     `${choices.escrow} has no exportable copy of ${which(task, 'key')}. migrate makes such copies, so correct what it blocks.`,
   'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
@@ -67,7 +67,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `${from.name} is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
-    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it with elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
   destruction: () =>
     'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement elsewhere.',
 };
@@ -112,7 +112,7 @@ function otherFormat(task: Task, migration: FollowedMigration): string {
   const keys = which(task, task.isDue ? 'moved key' : 'key');
   const ways = task.isDue
     ? waysForData(migration)
-    : 'An escrow copy settles that, and so does the statement elsewhere.';
+    : 'A copy on an escrow device can. Without one, say in the input elsewhere that no such data exists.';
   return `Data may still need ${keys}, because ${to.name} cannot decrypt what ${from.name} has encrypted. ${ways}`;
 }
 
@@ -121,12 +121,12 @@ function waysForData(migration: FollowedMigration): string {
   const column = `${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
-    return `If ${lists} all of it, say so with elsewhere.${column}`;
+    return `If ${lists} all of it, say so in the input elsewhere.${column}`;
   }
   const listing = canReencryptFiles(from, to)
-    ? 'that data in a manifest under data'
-    : 'its data keys (DEKs) in a manifest under deks';
-  return `List ${listing}. Then say with elsewhere that there is no other data.${column}`;
+    ? 'that data in a manifest (the field data)'
+    : 'its data keys (DEKs) in a manifest (the field deks)';
+  return `List ${listing}. Then say in the input elsewhere that there is no other data.${column}`;
 }
 
 function refusedStatement({ choices: { inputs } }: FollowedMigration): string {

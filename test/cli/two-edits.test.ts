@@ -84,6 +84,9 @@ test('from CloudHSM Classic to CloudHSM, with a file and two signing keys', asyn
   expect(named).toEqual(['subject', 'data', 'trust', 'destruction']);
   expect(typed).toEqual(['migrate', 'migrate --allow-plaintext', 'migrate --cut-over']);
   expect(newcomer.edits).toBe(2);
+  expect(await newcomer.type('check')).toContain('No certificate has answered the CSRs for 2 replaced keys');
+  newcomer.fixture.certify();
+  expect(await newcomer.type('check')).not.toContain('No certificate');
 });
 
 test('from a YubiHSM to AWS KMS, with an escrow, plaintext and replaced keys', async () => {

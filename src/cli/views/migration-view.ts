@@ -187,7 +187,7 @@ async function showAsks(screen: Screen, plan: MigrationDocument, { asks = [] }: 
   const isFirst = stages.some(({ stage, summary }) => FIRST_STAGES.includes(stage) && summary.move > 0);
   const isOnlyShown = next !== undefined || openWork === undefined;
   if ((openWork ?? asks).length === 0 || !(isFirst || isOnlyShown)) return;
-  await screen.result(screen.styles.bold('The migration will ask for this, in this order:'));
+  await screen.result(screen.styles.bold('The migration will ask for this:'));
   if (openWork === undefined) await showNumbered(screen, asks);
   else await showOpenWork(screen, plan);
 }

@@ -74,7 +74,8 @@ function placeOf({ file, afterLine, replacedLines, isAtEnd, lines }: MigrationEd
   const added = isAtEnd ? `Add this to the end of ${file}` : `Insert this after line ${afterLine} of ${file}`;
   const start = replacedLines > 0 ? `Replace ${replaced} of ${file} with this` : added;
   const hasChoice = lines.some((line) => /^ *#/.test(line));
-  return `${start}, and fill it in${hasChoice ? '. To choose a line that begins with #, remove that sign' : ''}:`;
+  const spaces = lines[0]?.startsWith(' ') ? ', with its indentation' : '';
+  return `${start}${spaces}, and fill it in${hasChoice ? '. To choose a line that begins with #, remove that sign' : ''}:`;
 }
 
 export async function showNext(screen: Screen, standing: Standing, { folder }: Pick<Options, 'folder'>): Promise<void> {

@@ -130,6 +130,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
   if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
+  notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
   for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
   for (const { settings, description } of others)
     if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
@@ -177,6 +178,19 @@ async function notesAbout(
 
 const pinningNote = (names: readonly string[]): string =>
   `A CA has certified the successors of ${quantity(names.length, 'signing key')} (${firstNames(names.toSorted(), 3)}). A verifier that has pinned an old key or certificate still needs the new one.`;
+
+async function requestNotes(
+  objects: readonly CheckedObject[],
+  { ledger, others }: CheckOptions,
+): Promise<readonly string[]> {
+  const keys = objects.flatMap((object) => {
+    const isBare = 'key' in object && object.result.finding === 'replaced' && !object.isCertified;
+    const entry = isBare ? ledger.find(object.key) : undefined;
+    return entry?.hasRequest ? entry : [];
+  });
+  if (keys.length === 0) return [];
+  return await (await import('./unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
+}
 
 /** A key service has the same AES key, but decrypts only what it has encrypted itself. */
 async function formatNotes(old: BoundDevice, other: BoundDevice, objects: readonly CheckedObject[]): Promise<string[]> {
