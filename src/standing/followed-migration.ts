@@ -1,10 +1,11 @@
 /** Chooses the migration that a screen is about, and collects what its open work depends on. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { DeviceKind } from '../device/migration-abilities.ts';
+import { canReencryptFiles, type DeviceKind } from '../device/migration-abilities.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../ledger/current-migration.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
+import type { ListedFile } from '../ledger/listed-files.ts';
 import { runsBeforeReturn } from '../ledger/way-back.ts';
 
 /** The adapter is the empty text until a run or a check has read the device. */
@@ -75,3 +76,13 @@ export function follow(ledger: Ledger, current: CurrentMigration & { readonly ch
     rollbacks: runsBeforeReturn(ledger, { from, to: [choices.to] }, isChosen),
   };
 }
+
+/** True if `migrate` must still re-encrypt the file. It does that even if the new device has a copy of the old key. */
+export const awaitsConversion = (
+  file: ListedFile,
+  ledger: Ledger,
+  { from, to, manifests }: FollowedMigration,
+): boolean =>
+  file.place === 'old' &&
+  manifests.includes(file.manifest ?? '') &&
+  (ledger.isDataKey(file) || canReencryptFiles(from, to));

@@ -17,7 +17,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { lacksCutOver } from '../plan-model/causes.ts';
 import { ROUTES } from '../playbook/shipped.ts';
-import type { FollowedMigration } from './followed-migration.ts';
+import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
 import type { OpenKey, OpenObject } from './open-objects.ts';
 import type { TaskKind } from './tasks.ts';
 
@@ -62,7 +62,7 @@ export function needsOf(object: OpenObject, context: Context): readonly Need[] {
 /** Returns null if the object waits for its files. */
 function dueTask(object: OpenObject, files: Files, context: Context): TaskKind | null {
   const { objection } = object;
-  if (objection === null) return files.ready.length > 0 ? null : 'compare';
+  if (objection === null) return files.old.length + files.ready.length > 0 ? taskOfFiles(files, context) : 'compare';
   const { choices } = context.migration;
   const isTried = context.attempt !== undefined;
   if (objection.finding === 'unread-data') return taskOfFiles(files, context);
@@ -120,15 +120,11 @@ interface Files {
 
 const NO_FILES: Files = { old: [], exposed: [], ready: [], hasAny: false };
 
-function filesOf({ view, isReplaced }: OpenKey, { ledger, migration }: Context): Files {
+function filesOf({ view }: OpenKey, { ledger, migration }: Context): Files {
   if (!ledger.namesFiles) return NO_FILES;
-  const { from, to, manifests } = migration;
+  const { from, to } = migration;
   const all = ledger.filesOf(view);
-  const isConverted = (file: ListedFile): boolean =>
-    (isReplaced || readsOnlyOwnFormat(from, to)) &&
-    manifests.includes(file.manifest ?? '') &&
-    (ledger.isDataKey(file) || canReencryptFiles(from, to));
-  const old = all.filter((file) => file.place === 'old' && isConverted(file));
+  const old = all.filter((file) => awaitsConversion(file, ledger, migration));
   const canUnwrap = view.uses.includes('unwrap') || Boolean(migration.choices.inputs.allow_unwrap);
   const staysInside = (file: ListedFile): boolean =>
     ledger.isDataKey(file) && canReencryptFiles(from, to) && canUnwrap && KEY_WRAPS.test(file.algorithm);

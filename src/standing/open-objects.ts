@@ -4,12 +4,13 @@
  */
 import type { Versioned } from '../keys/key-name.ts';
 import { type Locator, labelText } from '../keys/key-record.ts';
-import type { KeyEntry, KeyView, ObjectEntry, Objection } from '../ledger/entry.ts';
+import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../ledger/entry.ts';
 import type { Finding } from '../ledger/gate/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import type { ListedFile } from '../ledger/listed-files.ts';
 import type { CheckResult, ListedObject } from '../ledger/records.ts';
 import { namedKey } from '../plan-model/key-list.ts';
-import type { FollowedMigration } from './followed-migration.ts';
+import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
 import type { Place, PlacedKey, Places } from './places.ts';
 import type { TaskKind, TaskObject } from './tasks.ts';
 
@@ -68,13 +69,13 @@ export function checkedObject(object: ListedObject & { readonly result: CheckRes
 export function* recordedObjects(
   ledger: Ledger,
   places: Places,
-  { old }: FollowedMigration,
+  migration: FollowedMigration,
   seenKeys: readonly (Locator & Versioned)[] = [],
 ): Iterable<OpenObject> {
-  if (old === undefined) return;
-  const { serial } = old.device;
+  if (migration.old === undefined) return;
+  const { serial } = migration.old.device;
   for (const key of places.keys)
-    if (isUndecided(key, serial) && !isSettled(key, ledger)) yield recordedKey(key, ledger);
+    if (isUndecided(key, serial) && !isSettled(key, ledger, migration)) yield recordedKey(key, ledger);
   for (const { entry, place } of places.objects)
     if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);
   for (const locator of seenKeys)
@@ -83,11 +84,12 @@ export function* recordedObjects(
 }
 
 /** Returns the keys of the migration that need nothing but their retirement. */
-export function settledKeys(ledger: Ledger, places: Places, { old, choices }: FollowedMigration): readonly KeyEntry[] {
+export function settledKeys(ledger: Ledger, places: Places, migration: FollowedMigration): readonly KeyEntry[] {
+  const { old, choices } = migration;
   const isChosen = ({ entry }: PlacedKey): boolean =>
     choices.whyLeft(namedKey(entry)) === null && choices.waveOf(namedKey(entry)) !== undefined;
   return places.keys
-    .filter((key) => isUndecided(key, old?.device.serial) && isSettled(key, ledger) && isChosen(key))
+    .filter((key) => isUndecided(key, old?.device.serial) && isSettled(key, ledger, migration) && isChosen(key))
     .map(({ entry }) => entry);
 }
 
@@ -96,11 +98,14 @@ const isUndecided = ({ entry }: PlacedKey, serial: string | undefined): boolean 
 
 const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
 
-function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger): boolean {
+function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
   if (arrival === null || !FINISHED.includes(place) || entry.objection !== undefined) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
   const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;
-  return isCompared && !ledger.filesOf(entry).some((file) => file.place === 'ready');
+  // A key that is switched off cannot decrypt its files for a conversion any more.
+  const isOpen = (file: ListedFile): boolean =>
+    file.place === 'ready' || (!isOff(entry.decryption) && awaitsConversion(file, ledger, migration));
+  return isCompared && !ledger.filesOf(entry).some(isOpen);
 }
 
 function recordedKey(placed: PlacedKey, ledger: Ledger): OpenObject {

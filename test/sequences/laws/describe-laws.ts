@@ -58,8 +58,9 @@ const SETBACKS = sized(2, 12);
 
 /** Tries each moment of the migration, and setbacks of the state in which the old device can go. */
 async function requireAgreement({ player, beginning, moments, cleared, retired, turn }: WholeMigration): Promise<void> {
-  for (const snapshot of [beginning, ...moments.map((moment) => moment.snapshot), retired])
-    await requireOneAnswer(player.restore(snapshot));
+  for (const snapshot of [beginning, retired]) await requireOneAnswer(player.restore(snapshot));
+  for (const { steps, snapshot } of moments)
+    await requireOneAnswer(player.restore(snapshot), { isKilled: steps.at(-1)?.endsWith('(killed)') });
   for (const { steps, victim } of shuffled(setbacksAt(player.restore(cleared)), turn).slice(0, SETBACKS)) {
     const referee = player.restore(cleared);
     await player.continue(referee, steps, victim);

@@ -18,9 +18,12 @@ interface OverviewDocument {
   readonly next: string | null;
 }
 
-/** The library and the pages do not repeat the options of the command line. */
+/** The library and the pages do not repeat the options of the command line, and the library runs in another folder. */
 const plain = (command: string | null | undefined): string | null =>
-  command?.replace(/^keyferry /, '').replaceAll(/ (?:--home|-m) \S+/g, '') ?? null;
+  command
+    ?.replace(/^keyferry /, '')
+    .replaceAll(/ (?:--home|-m) \S+/g, '')
+    .replaceAll(/\S*\//g, '') ?? null;
 
 const nextOn = (screen: string): string | null => plain([...screen.matchAll(/^ {2}Next: (.*)$/gm)].at(-1)?.[1]);
 
@@ -36,8 +39,14 @@ const textOf = (page: string): string =>
  */
 const COUNTED = ['certificates', 'data', 'trust', 'escrow-device'];
 
-/** Leaves the fixture after the next step. A check or a plan that refuses to work promises nothing. */
-export async function requireOneAnswer(referee: Referee): Promise<void> {
+/** A key with a copy may go, although the work on its files or its last statement is still to do. */
+const ALSO_FOR_COPIES = ['move', 'plaintext', 'file-cut-over', 'last-statement'];
+
+/**
+ * Leaves the fixture after the next step. A check or a plan that refuses to work promises nothing. The step is not
+ * tried directly after a kill, because a restored referee does not know which keys the killed command has generated.
+ */
+export async function requireOneAnswer(referee: Referee, { isKilled = false } = {}): Promise<void> {
   const { fixture } = referee;
   const type = (...args: readonly string[]) => referee.keyferry('home', args);
   const problems: string[] = [];
@@ -52,7 +61,10 @@ export async function requireOneAnswer(referee: Referee): Promise<void> {
   const { openWork = [], waitingTimeEnds } = overview;
   const next = plain(overview.next);
   const open = itemsOf(checked).filter(({ mayGo }) => !mayGo);
-  const named = new Set(openWork.filter(({ what }) => what !== 'last-statement').flatMap(({ objects }) => objects));
+  const isOpen = (label: string): boolean => open.some((item) => item.label === label);
+  const named = new Set(
+    openWork.flatMap(({ what, objects }) => (ALSO_FOR_COPIES.includes(what) ? objects.filter(isOpen) : objects)),
+  );
   compare(
     'The set of open objects in the overview',
     [...named].sort(),
@@ -99,7 +111,7 @@ export async function requireOneAnswer(referee: Referee): Promise<void> {
     if (open.length === 0) compare('The end of the waiting time in retire', retiring.waitingTimeEnds, waitingTimeEnds);
   }
   referee.require('broken-law', problems);
-  await requireProgress(referee, next);
+  if (!isKilled) await requireProgress(referee, next);
 }
 
 async function requireProgress(referee: Referee, next: string | null): Promise<void> {
