@@ -49,3 +49,6 @@ export function formsOfAllVersions({
   const name = versionOf ?? (versions && Buffer.from(label, 'hex').toString());
   return name === undefined ? [] : [labelForm(`${name}:v*`)];
 }
+
+export const hasName = (key: Pick<Locator, 'label' | 'id'>, name: string): boolean =>
+  formsOfKey(key).some((form) => formsOfName(name).includes(form));

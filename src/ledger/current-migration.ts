@@ -74,6 +74,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
    */
   whyUnlisted(key: NamedObject, planned?: { readonly wave?: string | undefined }): string | null;
   newNameOf(key: NamedObject): NewName | undefined;
+  /** Returns the label or id in the column `adopt-successor` of the row of this key. */
+  namedSuccessorOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */

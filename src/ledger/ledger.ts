@@ -8,7 +8,7 @@
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
-import { formsOfKey, type Versioned } from '../keys/key-name.ts';
+import { formsOfKey, hasName, type Versioned } from '../keys/key-name.ts';
 import {
   canReadData,
   carriesMark,
@@ -212,6 +212,17 @@ export class Ledger {
 
   trustIn(key: Locator & Versioned): readonly TrustStatement[] {
     return this.choicesOf(key.serial).flatMap((choices) => choices.trustIn(key));
+  }
+
+  namedSuccessorOf(key: Locator & Versioned): string | undefined {
+    return this.choicesOf(key.serial).flatMap((choices) => choices.namedSuccessorOf(key) ?? [])[0];
+  }
+
+  /** True if the row of a replaced key names another successor. This is for screens: the gate asks the devices. */
+  awaitsAdoption(entry: KeyEntry): boolean {
+    const { arrival } = entry;
+    const name = arrival?.kind === 'successor' ? this.namedSuccessorOf(namedKey(entry)) : undefined;
+    return arrival !== undefined && name !== undefined && !hasName(arrival.locator, name);
   }
 
   /** True if a replaced signing key is known to lack its statement. This is for screens: the gate asks the devices. */

@@ -158,6 +158,13 @@ function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey):
   return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
 }
 
+/** The survey does not know the list, which can name another successor for a key that has one. */
+function adoptingPlaybook({ record }: SurveyedKey, ledger: Ledger): string | undefined {
+  const entry = ledger.find(record);
+  const stage = entry !== undefined && ledger.awaitsAdoption(entry) ? replacingStage(record) : undefined;
+  return stage && STAGES[stage];
+}
+
 function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
   const playbook = key.record.versionOf === undefined ? playbookFor(work, key) : undefined;
   if (playbook === undefined) return undefined;
@@ -175,7 +182,9 @@ async function keyStages(
   }: Pick<FoundStages, 'listed'> & { readonly ledger: Ledger; readonly along: ReadonlySet<KeyRecord> },
 ): Promise<readonly Stage[]> {
   const { migration } = work;
-  const groups = groupBy(keys, (key) => (along.has(key.record) ? undefined : playbookFor(work, key)));
+  const groups = groupBy(keys, (key) =>
+    along.has(key.record) ? undefined : (adoptingPlaybook(key, ledger) ?? playbookFor(work, key)),
+  );
   const stages: Stage[] = [];
   if (migration.escrow !== undefined) {
     // A key that has moved already gets its escrow copy now.

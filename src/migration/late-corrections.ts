@@ -5,7 +5,7 @@ import { type KeyRecord, labelText, locatorName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
-import type { Listing } from '../plan-model/key-list.ts';
+import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
 import { givenInputs, type Work } from './stage.ts';
 
 interface Arrivals {
@@ -29,6 +29,8 @@ export function lateCorrections(
     if (arrival === undefined || arrival.locator.serial !== serial) continue;
     const label = givenLabel(arrival, record);
     const listing = listed?.get(locatorName(record.locator));
+    // An adopted key has the label and the attributes that its application has given it.
+    if (namedSuccessorIn(listing) !== undefined) continue;
     if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))
       addTo(namesByDifference, 'another label than the list has now', label);
     for (const difference of changedInputs(arrival, inputs))

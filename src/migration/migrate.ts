@@ -26,7 +26,7 @@ import type { GivenConsents } from './planned-stages.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, type MigrationResult, type Parts, planToConfirm } from './result.ts';
-import { runStages } from './run-stages.ts';
+import { makeFoldersOfBlocked, runStages } from './run-stages.ts';
 import type { SavedPlan } from './saved-plan.ts';
 import { sharingStages } from './sharing.ts';
 import type { MigrationOptions } from './stage.ts';
@@ -82,6 +82,7 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, attendant: A
     const stop = await runStages(draft.work, draft.planned, draft.startable, runs);
     if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
   }
+  await makeFoldersOfBlocked(draft.planned);
   saved?.release();
   return await check(command, draft);
 }

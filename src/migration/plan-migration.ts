@@ -73,7 +73,8 @@ function foreseenBy(
   const isGiven = ({ kind }: Task): boolean =>
     (kind === 'plaintext' && given.allowPlaintext) ||
     ((kind === 'file-cut-over' || kind === 'cut-over') && given.cutOver);
-  const ofSurvey = found.foreseen.filter((task) => !isGiven(task));
+  const isAdopted = ({ kind, count }: Task): boolean => kind === 'rollover' && count <= stageTasks.adopting;
+  const ofSurvey = found.foreseen.filter((task) => !isGiven(task) && !isAdopted(task));
   const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.documents, given)];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);

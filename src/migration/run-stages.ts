@@ -41,6 +41,12 @@ export async function runStages(
   return null;
 }
 
+/** The plan of a blocked stage can suggest a command that writes CSRs into its folder. */
+export async function makeFoldersOfBlocked(planned: PlannedStages): Promise<void> {
+  const blocked = planned.stages.filter((stage) => planned.documentOf(stage).summary.block > 0);
+  await makeFolders(blocked.flatMap(({ input }) => input?.folder ?? []));
+}
+
 async function makeFolders(folders: readonly string[]): Promise<void> {
   for (const folder of folders)
     await mkdir(folder, { recursive: true, mode: 0o755 }).catch((error: unknown) => {

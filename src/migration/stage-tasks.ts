@@ -2,7 +2,7 @@
 import { locatorName } from '../keys/key-record.ts';
 import { isLostUse } from '../plan/highlights.ts';
 import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/migration-file.ts';
 import type { StageDocument } from '../report/documents.ts';
@@ -21,6 +21,8 @@ export class StageTasks {
   readonly #allowedLosses: readonly string[];
   readonly #lost = new Set<string>();
   #weakened = 0;
+  /** The number of keys whose named successors exist, so that the plans adopt them. */
+  adopting = 0;
 
   constructor(allowedLosses: readonly string[]) {
     this.#allowedLosses = allowedLosses;
@@ -28,6 +30,7 @@ export class StageTasks {
 
   add({ name }: Stage, { head, items }: Plan): void {
     for (const item of items) if (item.action === 'block') this.#addBlocked(item);
+    this.adopting += items.filter(isAdopting).length;
     // No application uses the copies on the escrow device.
     const differences = name === 'escrow' ? [] : (head.differences ?? []);
     const losses = differences.filter((each) => isLostUse(each) && !this.#allowedLosses.includes(each.attribute));
@@ -65,6 +68,9 @@ export class StageTasks {
     return [newTask('uses', { isDue: false, count: this.#weakened, values: [...this.#lost] })];
   }
 }
+
+const isAdopting = ({ action, source }: PlanItem): boolean =>
+  action === 'move' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;
 
 const isOpen = ({ run, isLater, summary }: StageDocument): boolean =>
   run === undefined && (isLater === true || summary.move > 0);

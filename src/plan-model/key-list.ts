@@ -61,6 +61,12 @@ export const isTrustColumn = (title: string): boolean => /^trust[\s_-]statement$
 export const trustStatementOf = (listing: Listing): string | undefined =>
   statementUnder(listing, 'trust', isTrustColumn);
 
+export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]successor$/i.test(title);
+
+/** Returns the label or id of the key on the new device that an application has generated in the place of this one. */
+export const namedSuccessorIn = ({ columns = {} }: Listing = {}): string | undefined =>
+  Object.entries(columns).find(([title]) => isSuccessorColumn(title))?.[1];
+
 function statementUnder(
   { columns = {} }: Listing,
   subject: string,

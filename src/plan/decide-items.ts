@@ -20,6 +20,7 @@ import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -39,6 +40,8 @@ import { lengthProblem } from './wrapping-length.ts';
 export interface Draft {
   scope: Scope;
   readonly record: KeyRecord | null;
+  /** The name of the key that must become the successor; see named-successors.ts. */
+  namedSuccessor?: string | undefined;
   /** `move` until a finding changes it. */
   action: 'move' | 'skip' | 'block' | 'duplicate';
   readonly reasons: string[];
@@ -95,6 +98,8 @@ export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   readonly problem?: string | undefined;
   /** Why the item is skipped before any device is asked, even if it has a problem. */
   readonly skip?: string | undefined;
+  /** A note that is known before any device is asked. */
+  readonly note?: string | undefined;
   /** Why the item needs no step, even if it has a problem. */
   readonly done?: string | undefined;
   /** For files that a manifest lists: the row, for example `files.csv:12`. */
@@ -220,6 +225,7 @@ async function previewGroup<Item extends Candidate>(
         conclude(draft, 'duplicate', candidate.done);
         return [];
       }
+      if (candidate.note !== undefined) draft.notes.push(candidate.note);
       if (twins > 1) draft.notes.push(`${twins} keys of this plan have its material`);
       if (candidate.problem !== undefined) block(draft, candidate.problem);
       // Devices are not asked about ambiguous keys, because their arguments may match several objects.
@@ -271,7 +277,7 @@ function draftOf(
     { mechanism, ...source },
     isTried && !isTooLongToTry(source.record),
   );
-  return newDraft({ inputs, steps: {}, key }, source.record);
+  return { ...newDraft({ inputs, steps: {}, key }, source.record), namedSuccessor: namedSuccessorIn(source) };
 }
 
 /**

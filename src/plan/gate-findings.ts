@@ -1,6 +1,7 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
 
-import type { Finding } from '../device/adapter.ts';
+import type { BoundDevice, Finding } from '../device/adapter.ts';
+import { RENAME } from '../device/kit/successors/kinds.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord, locatorName, renamed } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
@@ -10,7 +11,7 @@ import type { Step } from '../playbook/model.ts';
 import { identityOf } from '../proof/material.ts';
 import type { Draft } from './decide-items.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from './gated-steps.ts';
-import { ADOPTION_WARNING, judgeNamesake, namesakeIn } from './namesakes.ts';
+import { ADOPTION_WARNING, cannotAdopt, judgeNamesake, namesakeIn } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
@@ -139,10 +140,12 @@ export async function withNamesakeJudged(
   context: PreviewContext,
 ): Promise<readonly Finding[]> {
   const { devices, salt, gate, playbook } = context;
-  const { record: old, scope } = draft;
+  const { record: old, scope, namedSuccessor } = draft;
   const [holder, finding] = [devices.get(step.target), findings.find(({ level }) => level === 'duplicate')];
   const key = finding && namesakeIn(finding);
-  if (old === null || holder === undefined || finding === undefined || key === undefined) return findings;
+  if (old === null || holder === undefined) return findings;
+  if (finding === undefined || key === undefined)
+    return namedSuccessor === undefined ? findings : [refusalOf(namedSuccessor, holder, findings)];
   const isMigration = context.migration !== undefined;
   const { kind, reason } = await judgeNamesake({
     old,
@@ -153,6 +156,7 @@ export async function withNamesakeJudged(
     devices,
     gate,
     isMigration,
+    namedSuccessor,
   }).catch((error: unknown) => ({
     kind: 'block',
     reason: `the key with its name cannot be checked: ${itemFailure(error)}`,
@@ -164,6 +168,8 @@ export async function withNamesakeJudged(
   }
   if (kind === 'adopted') {
     context.warnings?.add(ADOPTION_WARNING);
+    // In a migration, an adoption is work that a run must record, and that approvers must see.
+    if (isMigration) draft.missing = [...draft.missing, 'the adoption is not recorded yet'];
     // The adopted key takes the place of a successor that is lost.
     if (gate?.ledger.find(old)?.successor?.locator.serial === key.locator.serial) draft.refutes = true;
   }
@@ -174,6 +180,14 @@ export async function withNamesakeJudged(
   const found = salt && (await identityOf({ bound: holder, key }, salt).catch(itemFailure));
   if (typeof found !== 'string' && found !== null) draft.successor = found;
   return [{ ...finding, reason }];
+}
+
+function refusalOf(name: string, holder: BoundDevice, findings: readonly Finding[]): Finding {
+  const why = findings.find(({ level }) => level === 'block')?.reason.replace(`; ${RENAME}`, '');
+  return {
+    level: 'block',
+    reason: why === undefined ? cannotAdopt(name, holder) : `the key "${name}" cannot be adopted: ${why}`,
+  };
 }
 
 /** In a migration, blocks a key whose copy would get the label and id of a key from elsewhere. */

@@ -9,6 +9,7 @@ import {
   type Listing,
   type NamedObject,
   namedKey,
+  namedSuccessorIn,
   statementOf,
   trustStatementOf,
 } from '../plan-model/key-list.ts';
@@ -151,6 +152,7 @@ export interface FoundRow {
   /** Empty if the row has no wave. */
   readonly wave: string;
   readonly newName: Listing['newName'];
+  readonly namedSuccessor: string | undefined;
   readonly statement: string | undefined;
   readonly trust: TrustStatement | undefined;
 }
@@ -168,7 +170,13 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
   /** The rows with a label and an id, by their label. Later versions have other ids. */
   const labelled = new Map<string, FoundRow>();
   for (const row of 'rows' in list ? list.rows : []) {
-    const found = { wave: row.wave ?? '', newName: row.newName, statement: statementOf(row), trust: trustIn(row) };
+    const found = {
+      wave: row.wave ?? '',
+      newName: row.newName,
+      namedSuccessor: namedSuccessorIn(row),
+      statement: statementOf(row),
+      trust: trustIn(row),
+    };
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
     if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);
   }

@@ -1,9 +1,11 @@
 /**
  * Decides about a key on the target that has the name of a successor. It is the successor only if a run has generated
- * it, or if the operator adopts it with a run of their own. Surveys, plans and runs all ask here.
+ * it, or if the operator adopts it, with a run of their own or with the column `adopt-successor`. Surveys, plans and
+ * runs all ask here.
  */
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { quoted } from '../encoding/shell-word.ts';
+import { hasName } from '../keys/key-name.ts';
 import { isKeyRef, type KeyRecord, type KeyRef } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
 import { whyLost } from '../ledger/gate/other-ways.ts';
@@ -39,8 +41,10 @@ export interface NamesakeQuestion {
   readonly devices: ReadonlyMap<string, BoundDevice>;
   /** Absent: nothing is known about earlier runs. */
   readonly gate: Gate | undefined;
-  /** True for a stage of `migrate`, which adopts no key. */
+  /** True for a stage of `migrate`, which adopts only a key that the list names. */
   readonly isMigration: boolean;
+  /** The name in the column `adopt-successor` of the old key. */
+  readonly namedSuccessor?: string | undefined;
   /** The id of the run that asks. */
   readonly run?: string;
 }
@@ -55,8 +59,11 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
   const { old, holder, finding, gate, playbook } = question;
   const { name } = holder.settings;
   const recorded = gate && (await recordedSuccessor(gate.ledger, old, holder));
-  const { id, label } = namesakeIn(finding)?.locator ?? {};
+  const { id = '', label = '' } = namesakeIn(finding)?.locator ?? {};
   const own = { kind: 'own', reason: finding.reason } as const;
+  const { namedSuccessor } = question;
+  if (namedSuccessor !== undefined && !hasName({ id, label }, namedSuccessor))
+    return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
   if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
   const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated`;
   const rename =
@@ -66,6 +73,8 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     const copy = await gate?.findCopy(playbook.over.from, old);
     if (copy) return { kind: 'skip', reason: `needs no successor, because ${copy.reason}` };
   }
+  if (finding.weakness !== undefined && namedSuccessor !== undefined)
+    return { kind: 'block', reason: `the key "${namedSuccessor}" cannot be adopted, because it ${finding.weakness}` };
   if (finding.weakness !== undefined)
     return { kind: 'block', reason: `${taken}; it cannot be adopted, because it ${finding.weakness}; ${rename}` };
   const begun = gate?.ledger.find(old)?.generation;
@@ -74,16 +83,32 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     const command = `keyferry ${begun.isOver ? 'retry' : 'resume'} ${begun.run}`;
     return { kind: 'skip', reason: `run ${begun.run} has begun to generate its successor; finish it with: ${command}` };
   }
-  if (question.isMigration)
-    return { kind: 'block', reason: `${taken}; ${rename}; or adopt that key with: ${adoptingCommand(question)}` };
-  return {
-    kind: 'adopted',
-    reason: `${name} already has a key with this label and id, and this run adopts it as the successor`,
-  };
+  if (question.isMigration && namedSuccessor === undefined)
+    return { kind: 'block', reason: `${taken}; ${rename}; ${waysToAdopt(question)}` };
+  const reason =
+    namedSuccessor === undefined
+      ? `${name} already has a key with this label and id, and this run adopts it as the successor`
+      : `this run adopts the key that its row names on ${name}, so make sure that nobody else has or uses the material of that key`;
+  return { kind: 'adopted', reason };
 }
+
+/**
+ * For a device that would generate a key instead. AWS KMS knows a successor only by the tags that a run has given it.
+ */
+export const cannotAdopt = (name: string, { settings }: BoundDevice): string =>
+  `keyferry cannot adopt the key "${name}" on ${settings.name}, and generates no successor while the list names one under adopt-successor`;
 
 export const ADOPTION_WARNING =
   'this run adopts keys on the target as successors, although no run in this state directory has generated them; make sure that nobody else has or uses their material';
+
+function waysToAdopt(question: NamesakeQuestion): string {
+  const { old, scope, gate } = question;
+  // Until the folder for the CSRs exists, the plan of a migration has a stand-in for it.
+  const folder = 'folder' in scope.inputs ? gate?.ledger.choicesOf(old.locator.serial)[0]?.requests : undefined;
+  const inputs = folder === undefined ? scope.inputs : { ...scope.inputs, folder };
+  const command = adoptingCommand({ ...question, scope: { ...scope, inputs } });
+  return `or name that key in the column adopt-successor; or adopt that key with: ${command}`;
+}
 
 function adoptingCommand({ old, playbook, scope, devices }: NamesakeQuestion): string {
   const { name, file, inputs } = playbook;

@@ -16,7 +16,7 @@ import { recordedSuccessor } from './namesakes.ts';
 import type { PreviewContext } from './step-preview.ts';
 
 /** Returns undefined if the two keys have the same name. */
-function newNameOf(old: Locator, { label, id }: Locator): NewName | undefined {
+export function newNameOf(old: Locator, { label, id }: Locator): NewName | undefined {
   const name = { label: label === old.label ? undefined : labelText(label), id: id === old.id ? undefined : id };
   return name.label === undefined && name.id === undefined ? undefined : name;
 }

@@ -12,9 +12,11 @@ export interface Pin {
   readonly mayExpose: boolean;
   /** Returns null if the new plan may have the item as it is. */
   objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
+  /** True if the saved plan has promised this key under its old id. */
+  keepsId(item: Pick<PlanItem, 'key'>): boolean;
   /** Returns the promised items of which a new plan has nothing under the same name. */
   missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
-  /** Frees the memory. `objection` and `missingFrom` throw afterwards. */
+  /** Frees the memory. The other functions throw afterwards. */
   release(): void;
 }
 
@@ -44,6 +46,7 @@ export function pinOf(stage: SavedStage): Pin {
     head: stage.plan.head,
     mayExpose: mayExpose(stage),
     objection: (item) => objectionTo(item, held.savedItems),
+    keepsId: ({ key }) => hasOldId(held.savedItems, key),
     missingFrom: (present) => missingItems(held.savedItems, present),
     release: () => releaseField(held, 'savedItems'),
   };
@@ -52,6 +55,11 @@ export function pinOf(stage: SavedStage): Pin {
 function savedItemsOf(stage: SavedStage): SavedItems {
   const all = stage.plan.items;
   return { all, promised: new Set(promisedItems(stage)), byKey: new Map(all.map((item) => [item.key, item])) };
+}
+
+function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {
+  const saved = byKey.get(key);
+  return saved?.source.kind === 'key' && promised.has(saved) && saved.source.newName?.id === undefined;
 }
 
 function objectionTo(item: PlanItem, savedItems: SavedItems): Pick<PlanItem, 'action' | 'reason'> | null {

@@ -12,11 +12,13 @@ import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIE
 import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
 import { keepsNames, listedKeys } from './listed-keys.ts';
+import { withNamedSuccessors } from './named-successors.ts';
 import { namesOnTarget, withDistinctNames, withNewKeys } from './new-names.ts';
 import type { Pin } from './pinned-items.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
 import { reasonsToSkip } from './stage-files.ts';
 import type { PreviewContext } from './step-preview.ts';
+import { withOwnIds } from './successor-ids.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
 export type PlanProgress = (count: number, total: number | null) => void;
@@ -51,7 +53,7 @@ export async function planItems(
   const onFound = (count: number): void => onProgress(count, null);
   const { candidates, ...found } =
     over.kind === 'keys'
-      ? await keyCandidates(context, over, onFound, list)
+      ? await keyCandidates(context, over, onFound, { list, pin })
       : await fileCandidates(context, over, onFound, list);
   onListed?.();
   const items: PlanItem[] = [];
@@ -113,7 +115,7 @@ async function keyCandidates(
   context: PreviewContext,
   over: OverKeys,
   onProgress: (count: number) => void,
-  list: KeyList | undefined,
+  { list, pin }: { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
@@ -166,12 +168,14 @@ async function keyCandidates(
   if (keepsNames(playbook) && candidates.some(({ source }) => source.kind === 'key' && source.newName !== undefined))
     blocks.push('this playbook cannot give new names; take them out of the list');
   if (over.isObjects) return { candidates, warnings, blocks };
+  const present = keys.map(({ record }) => record);
+  const named = await withOwnIds(await withNamedSuccessors(candidates, context), context, { present, pin });
   return {
     blocks,
     inventory: serial === undefined ? undefined : { serial, keys: names.length },
     leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
-    present: keys.map(({ record }) => record),
-    candidates: withDistinctNames(candidates, context),
+    present,
+    candidates: withDistinctNames(named, context),
     warnings,
   };
 }

@@ -7,7 +7,7 @@ import { namesAndMore } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
 import { labelHex, labelText } from '../keys/key-record.ts';
-import { isTrustColumn, type KeyList, type KeyRow } from '../plan-model/key-list.ts';
+import { isSuccessorColumn, isTrustColumn, type KeyList, type KeyRow } from '../plan-model/key-list.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { readNamedFile } from '../storage/read-file.ts';
 import {
@@ -154,6 +154,10 @@ function rowsOf(
   for (const [at, cell] of heading.entries())
     if (!known.has(at) && /^new[\s_-]/i.test(cell.text))
       refuse(cell, `the column ${cell.text} would be ignored`, 'new names belong into new-label and new-id, once each');
+  // If this column were ignored, its keys would get generated successors.
+  for (const cell of heading.filter(({ text }) => /^adopt(ed)?[\s_-]*su/i.test(text)))
+    if (cell !== heading.find(({ text }) => isSuccessorColumn(text)))
+      refuse(cell, `the column ${cell.text} would be ignored`, 'keys to adopt belong into adopt-successor, once');
 
   if (titleRows)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
@@ -162,9 +166,10 @@ function rowsOf(
     cell.flaw && refuse(cell, `the cell ${cellAddress(cell)} ${cell.flaw.problem}`, cell.flaw.hint);
   // A title that cannot be read may be that of a column which decides something.
   for (const cell of heading) if (!cell.flaw?.isMerged) refuseFlaw(cell);
+  const successorAt = heading.findIndex(({ text }) => isSuccessorColumn(text));
   const hasStatements = (title = ''): boolean => title.toLowerCase() === 'elsewhere' || isTrustColumn(title);
   const isDecisive = (at: number): boolean =>
-    columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text);
+    columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text) || at === successorAt;
   const unread: string[] = [];
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
@@ -210,6 +215,9 @@ function rowsOf(
       refuse(first, 'the row names no key');
     if (newLabel !== undefined && labelText(labelHex(newLabel)) === undefined)
       refuse(cell('newLabel') ?? first, 'the new label has a line break or another control character');
+    const successor = cells[successorAt];
+    if (successor?.storedAs !== undefined)
+      refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
     const path = typeof uri === 'object' ? uri.path : undefined;
     const others = heading.flatMap(({ text }, at) =>
       known.has(at) || !text || !cells[at]?.text ? [] : [[text, cells[at].text]],

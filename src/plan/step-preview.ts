@@ -223,3 +223,16 @@ function isComparable({ locator, attributes }: KeyRecord, { playbook, devices }:
   const common = commonFingerprints(source.description.capabilities, arrivalDevices(playbook, devices), locator.type);
   return common.includes(locator.fingerprint.method);
 }
+
+/** Returns null unless the playbook generates successors for the keys of a device. */
+export function generatingDevices({
+  playbook: { each, over },
+  devices,
+}: Pick<PreviewContext, 'playbook' | 'devices'>): {
+  readonly source: BoundDevice;
+  readonly target: BoundDevice;
+} | null {
+  const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
+  const target = devices.get(each.find(({ spec }) => spec.establishes === 'successor')?.target ?? '');
+  return source === undefined || target === undefined ? null : { source, target };
+}

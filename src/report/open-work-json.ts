@@ -28,6 +28,7 @@ const WAITS: Readonly<Record<TaskKind, Wait['what'] | null>> = {
   usage: 'decision',
   uses: 'uses',
   signatures: 'signatures',
+  rollover: 'decision',
   move: null,
   plaintext: 'plaintext',
   escrow: 'escrow',

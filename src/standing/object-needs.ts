@@ -68,7 +68,10 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
   if (objection.finding === 'unread-data') return taskOfFiles(files, context);
   const { wait } = FINDINGS[objection.finding];
   switch (wait) {
+    case 'rollover':
+      return choices.namedSuccessorOf(object.name) === undefined ? 'compare' : wait;
     case 'move':
+      if (object.key?.isReplaced && choices.namedSuccessorOf(object.name) !== undefined) return 'rollover';
       return isTried || choices.whyLeft(object.name) !== null ? 'decision' : 'move';
     case 'service':
       if (choices.escrow === undefined) return 'escrow-device';

@@ -100,6 +100,7 @@ const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
 
 function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
   if (arrival === null || !FINISHED.includes(place) || entry.objection !== undefined) return false;
+  if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
   const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;
   // A key that is switched off cannot decrypt its files for a conversion any more.
@@ -130,6 +131,7 @@ const FINDING_OF_PLACE: Readonly<Partial<Record<Place, Objection>>> = {
 };
 
 function recordedObjection({ entry, place, arrival }: PlacedKey, ledger: Ledger): Objection | null {
+  if (ledger.awaitsAdoption(entry)) return objectionOf('unadopted');
   const { objection } = entry;
   const isCertifiedSince = objection?.finding === 'uncertified' && place !== 'uncertified';
   if (objection !== undefined && !isCertifiedSince) return objection;

@@ -80,7 +80,7 @@ class Tally {
 
   taskOf(kind: TaskKind): Task {
     this.#keepFirst();
-    const hasReason = kind === 'decision' && this.#example.reason !== '';
+    const hasReason = (kind === 'decision' || kind === 'rollover') && this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
     return newTask(kind, {
       isDue: this.#isDue,

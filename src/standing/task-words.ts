@@ -42,6 +42,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
   uses: lostUses,
   signatures: () => '',
+  rollover: (task, { to, choices }) =>
+    `The column adopt-successor of ${here(choices.keys ?? '')} names new keys for ${which(task, 'key')}. When the applications have generated them on ${to.name}, migrate adopts them.`,
   move: (task, { to }) => `migrate must still bring ${which(task, 'object')} to ${to.name}.`,
   plaintext: (task) =>
     `Give --allow-plaintext, because ${amountOf(task)} must pass through this computer in plaintext.`,

@@ -23,6 +23,7 @@ const KINDS = {
   usage: { who: 'owners' },
   uses: { who: 'owners', isStatement: true },
   signatures: { who: 'approvers' },
+  rollover: { who: 'owners' },
   move: { who: 'keyferry' },
   plaintext: { who: 'operator', option: 'allow-plaintext' },
   escrow: { who: 'operator' },

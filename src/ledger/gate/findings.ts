@@ -3,6 +3,7 @@
 /** The work for which `migrate` waits. standing/object-needs.ts turns it into a task. */
 export type Awaited =
   | 'move'
+  | 'rollover'
   | 'uses'
   | 'certificates'
   | 'data'
@@ -142,6 +143,16 @@ const TABLE = {
     inRetire: 'fail',
     advice: 'move-or-leave',
     wait: 'decision',
+  },
+  unadopted: {
+    words: 'replaced, but the list names another successor',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'rollover',
   },
   uncertified: {
     words: 'replaced, certificate missing',

@@ -16,6 +16,7 @@ import { type MakePlanOptions, makePlan } from '../../plan/make-plan.ts';
 import { recordedSuccessor } from '../../plan/namesakes.ts';
 import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/replaced-signers.ts';
 import { keyRefOf } from '../../plan/sources.ts';
+import { ownIdOf } from '../../plan/successor-ids.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { resolveInputs } from '../../playbook/inputs.ts';
@@ -249,7 +250,10 @@ async function successorsOn(
         (key.type !== 'other' || key.algorithm !== undefined),
     );
     if (staying.length === 0) continue;
-    const calls = staying.map((key) => ({ like: keyRefOf(key, source.settings.name) }));
+    const calls = await inParallel(staying, keysAtOnce([source, target]), async (key) => {
+      const { id } = await ownIdOf(key, { source, target });
+      return { like: { ...keyRefOf(key, source.settings.name), ...(id && { newName: { id } }) } };
+    });
     const answers = await target.device.preview(action, calls, null);
     await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {
       successors.set(locatorName(old.locator), await stateOf(old, answers[index] ?? [], by).catch(unreadable));

@@ -244,6 +244,7 @@ async function choicesOf(
       return isMoved ? `it is in another wave of ${shown(keys)} now` : null;
     },
     newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
+    namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     trustIn(key) {
       const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;

@@ -8,7 +8,7 @@ import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import { DAY_MS, retirementOf } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
-import { namedKey } from '../../plan-model/key-list.ts';
+import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -50,9 +50,13 @@ function whyOtherInputs({ plan, playbook }: PlannedRun, { inputs }: Choices): st
 
 function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): string | null {
   const { source } = item;
-  // A key that has or had a successor keeps the name of that successor, whatever the list says.
-  if (source.kind !== 'key' || item.action !== 'move' || item.refutes || item.successor || isEscrow(plan)) return null;
+  if (source.kind !== 'key' || item.action !== 'move' || isEscrow(plan)) return null;
   const { record, newName: planned } = source;
+  const successor = choices.namedSuccessorOf(namedKey(record));
+  if (successor !== namedSuccessorIn(source))
+    return 'its cell under adopt-successor has changed since this run was planned';
+  // A key that has or had a successor keeps the name of that successor, whatever the list says.
+  if (item.refutes || item.successor || successor !== undefined) return null;
   const listed = choices.newNameOf(namedKey(record));
   const version = record.versionOf === undefined ? '' : record.label.slice(record.versionOf.length);
   const labels = listed?.label === undefined ? [record.label] : [listed.label, listed.label + version];

@@ -16,8 +16,11 @@ import { statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import { whyWithdrawn } from '../../ledger/gate/withdrawn.ts';
 import { consentIn, statementIn, witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/gated-steps.ts';
-import { judgeNamesake } from '../../plan/namesakes.ts';
+import { cannotAdopt, judgeNamesake } from '../../plan/namesakes.ts';
 import { previewArguments } from '../../plan/preview-arguments.ts';
+import { generatingDevices } from '../../plan/step-preview.ts';
+import { whyOtherIdIsTaken } from '../../plan/successor-ids.ts';
+import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { migrationOf, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -57,8 +60,12 @@ export async function passGate(
   const loss = lossOf(step, run.playbook);
   const item = planned?.source.kind === 'key' ? planned.source.record : null;
   if (loss === null) {
-    const reason = item && (await run.gate.whyNoNewSuccessor(item));
-    return item === null || reason === null ? {} : refuse(item.label, reason);
+    if (planned?.source.kind !== 'key') return {};
+    const { label } = planned.source.record;
+    const stale = await whyNotGenerated(run, step, planned.source, args);
+    if (stale !== null) throw new KeyferryError('key-stale', `${label}: ${stale}. Nothing was changed.`);
+    const reason = await run.gate.whyNoNewSuccessor(planned.source.record);
+    return reason === null ? {} : refuse(label, reason);
   }
   const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
   const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
@@ -89,6 +96,20 @@ export async function passGate(
   return passage;
 }
 
+/** Since the plan, a named successor may have gone, or a successor may have come under another id. */
+async function whyNotGenerated(
+  run: GatedRun,
+  step: Step,
+  key: Extract<PlanItem['source'], { kind: 'key' }>,
+  args: ActionCall['args'],
+): Promise<string | null> {
+  const [name, devices] = [namedSuccessorIn(key), generatingDevices(run)];
+  if (devices === null) return null;
+  if (name === undefined) return await whyOtherIdIsTaken(key, devices);
+  const [findings = []] = await devices.target.device.preview(step.action, [args], run.salt);
+  return findings.some(({ level }) => level === 'duplicate') ? null : cannotAdopt(name, devices.target);
+}
+
 /**
  * For a key that has the name of the successor when the run is about to generate it. That key may be newer than the
  * plan. Rejects with `key-stale` if the run must not take it for the successor.
@@ -106,7 +127,7 @@ export async function passNamesake(
   const finding = findings.find(({ level }) => level === 'duplicate');
   const asking = { playbook, scope, devices, gate, isMigration: run.plan.migration !== undefined, run: run.id };
   const { kind, reason } = finding
-    ? await judgeNamesake({ old, holder, finding, ...asking })
+    ? await judgeNamesake({ old, holder, finding, namedSuccessor: namedSuccessorIn(planned.source), ...asking })
     : { kind: 'block', reason: findings[0]?.reason ?? 'the key with the name of its successor has changed' };
   if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${old.label}: ${reason}`);
 }

@@ -1,21 +1,37 @@
 /** An old key needs a compared copy, a receipt or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../../device/adapter.ts';
+import { formsOfName, hasName } from '../../../keys/key-name.ts';
 import { isOtherKcv, type KeyRecord } from '../../../keys/key-record.ts';
+import { namedKey } from '../../../plan-model/key-list.ts';
 import { hasMaterial, materialOf, readIfThere } from '../../../proof/material.ts';
 import { type Answer, met, open } from '../answers.ts';
 import { type GoingCopy, type GoingKey, isUnseen } from '../going.ts';
 import { usesLostSince } from './uses.ts';
 
 export async function keyItself(going: GoingKey | GoingCopy): Promise<Answer> {
-  return going.what === 'key' ? substituteOf(going) : await sourceOf(going);
+  return going.what === 'key' ? await substituteOf(going) : await sourceOf(going);
 }
 
-function substituteOf(key: GoingKey): Answer {
+async function substituteOf(key: GoingKey): Promise<Answer> {
   const { stays, way, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
+  const unadopted = await whyUnadopted(key);
+  if (unadopted !== null) return open('unadopted', unadopted);
   if (way.basis !== undefined) return met(stays.substitute(way));
   if (decision !== undefined) return met(stays.decision(decision));
   return open(way.finding, way.reason);
+}
+
+/** The application uses the key that the list names, so no other successor takes the place of the old key. */
+async function whyUnadopted({ scene, old, way: { isSuccessor, locator, on } }: GoingKey): Promise<string | null> {
+  const name = isSuccessor && scene.ledger.namedSuccessorOf(namedKey(old.record));
+  if (name === undefined || locator === undefined || on === undefined) return null;
+  const row = `its row names "${name}" under adopt-successor`;
+  if (!hasName(locator, name)) return `${row}, and migrate has not adopted that key yet`;
+  const namesakes = (await on.named(formsOfName(name))).filter((key) => key.class === locator.class);
+  return namesakes.length > 1
+    ? `${row}, which fits several keys on ${on.bound.settings.name}; write the id there`
+    : null;
 }
 
 async function sourceOf(copy: GoingCopy): Promise<Answer> {

@@ -57,7 +57,8 @@ function successorOf(token: Token, args: Args): NewPair | string {
   const described = pairSuccessor(token, args);
   if (typeof described === 'string') return described;
   const { id, label } = args.like.locator;
-  if (id === '') return 'has no id, but applications find the certificate of a key by its id; give the key an id';
+  if (id === '')
+    return 'has no id, but applications find the certificate of a key by its id; choose an id with the column new-id in a list of keys';
   const { type, bits, curve, attributes } = described;
   const known = CURVES.find((name) => name === curve);
   const kind = type === 'rsa' ? rsaKind(bits) : curve === 'Ed25519' ? ED25519_KIND : known && ecKind(known);
