@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
-# Generates successors for non-exportable key pairs, and writes a certificate signing request (CSR) for each. A successor is a NEW key pair
-# on the other HSM, with the same label, id and usage. Its private key signs the CSR inside the HSM.
+# Generates successors for non-exportable key pairs, and writes the public key and a certificate signing request (CSR) of each.
+# A successor is a NEW key pair on the other HSM, with the same label, id and usage. Its private key signs the CSR inside the HSM.
 #
 #   keyferry run playbooks/replace-signing-keys.yaml -d playbooks/devices.pkcs11.yaml -i folder=requests
 #
@@ -16,11 +16,12 @@ devices:
 
 inputs:
   prefix: { type: string, default: payments-, description: replaces the private keys whose label begins with this text }
-  folder: { type: path, description: an existing folder for the certificate signing requests (CSRs) }
+  folder: { type: path, description: an existing folder for the public keys and the certificate signing requests (CSRs) }
   rsa_bits: { type: integer, enum: [2048, 3072, 4096], default: 2048, description: the fewest bits of a new RSA key }
   curve: { type: string, enum: [P-256, P-384, P-521], default: P-256, description: the weakest curve of a new EC key }
   subject: { type: string, default: "", description: "for keys without a certificate: whom the new one is for, such as CN={label}, O=Example, C=CH" }
   names: { type: string, default: "", description: "for keys without a certificate: its host names and addresses, with commas between them" }
+  without_csr: { type: boolean, default: false, description: "for keys without a certificate: writes no CSR, so they need no subject" }
   extractable: { type: boolean, default: false, description: "with false, the new private keys can never be exported" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
@@ -74,7 +75,7 @@ each:
   - do: target.request-certificate
     when: >-
       key.sign && !(inputs.usage == "ENCRYPT_DECRYPT" && key.type == "rsa" && (key.decrypt || key.unwrap))
-      && !(inputs.usage == "KEY_AGREEMENT" && key.derive && key.curve.startsWith("P-"))
+      && !(inputs.usage == "KEY_AGREEMENT" && key.derive && key.curve.startsWith("P-")) && !(inputs.without_csr && steps.old.pem == "")
     with:
       key: "${{ steps.successor.private_key }}"
       like: "${{ key }}"
@@ -83,6 +84,10 @@ each:
       names: "${{ inputs.names }}"
       label: "${{ key.label }}" # replaces {label}
       path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}.csr"
+  - do: target.write-public-key
+    with:
+      key: "${{ steps.successor.private_key }}"
+      path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}.pub.pem"
 
 policy:
   concurrency: 16

@@ -87,7 +87,7 @@ export function compactLocator(locator: Locator, { keepsSample = false } = {}): 
  */
 export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
   const locator = compactLocator(record.locator);
-  const { isLogin, versionOf, versions, restrictions, traits, isCertificate, rights } = record;
+  const { isLogin, versionOf, versions, restrictions, traits, isCertificate, rights, certificateLabel } = record;
   const compact = {
     locator,
     handle,
@@ -113,5 +113,6 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     traits !== undefined && { traits: sharedTraits(traits) },
     isCertificate !== undefined && { isCertificate },
     rights !== undefined && { rights: sharedText(rights) },
+    certificateLabel !== undefined && { certificateLabel },
   );
 }

@@ -212,6 +212,21 @@ export function shownLabel({ label, labelIsHex }: Pick<KeyRecord, 'label' | 'lab
   return text.includes('\ufffd') ? `0x${label}` : text;
 }
 
+/** A record, or anything else that has the locator of a key. */
+export interface LocatedKey {
+  readonly locator: Pick<Locator, 'label' | 'id'>;
+  readonly certificateLabel?: string | undefined;
+}
+
+/**
+ * The name of a key for people. Java, NSS and Knot DNS create keys without a label, and such a key goes by the label of
+ * its certificate, or by its id. The name is only for showing, and must never identify a key.
+ */
+export function shownName({ locator: { label, id }, certificateLabel }: LocatedKey): string {
+  if (label === '') return certificateLabel ?? (id === '' ? '(no name)' : `id ${id}`);
+  return labelText(label) ?? readable(shownLabel({ label, labelIsHex: true }));
+}
+
 /** True if the id begins with one of these marks, or if the label contains one between spaces. */
 export const carriesMark = ({ id, label }: Pick<Locator, 'id' | 'label'>, ...marks: readonly string[]): boolean =>
   marks.some((mark) => id.startsWith(mark) || `20${label}20`.includes(labelHex(` ${mark} `)));
@@ -225,6 +240,8 @@ export interface KeyRecord {
   /** The label as text, or in hex if it cannot be shown as text. */
   readonly label: string;
   readonly labelIsHex: boolean;
+  /** Only for a private key without a label: the label of its certificate, unless another certificate has it too. */
+  readonly certificateLabel?: string;
   readonly id: string;
   readonly class: KeyClass;
   readonly type: KeyType;
@@ -359,6 +376,7 @@ export function keyAttributes(values: Readonly<Record<string, boolean | undefine
 /** Names a key in a message, for example `secret key "payments" (id 01)`. */
 export function inWords(object: Pick<Locator, 'class' | 'id' | 'label'>): string {
   const text = labelText(object.label);
+  if (text === '' && object.id !== '') return `${object.class} key with the id ${object.id}`;
   const label = text === undefined ? `label 0x${object.label}` : `"${text}"`;
   return `${object.class} key ${label}${object.id === '' ? '' : ` (id ${object.id})`}`;
 }

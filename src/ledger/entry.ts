@@ -112,6 +112,8 @@ export interface KeyView extends Versioned {
   readonly uses: readonly Usage[];
   /** True if the object does not count: it is a login, or the certificate of a key. */
   readonly isLogin?: true | undefined;
+  /** See KeyRecord. */
+  readonly certificateLabel?: string | undefined;
 }
 
 export const viewOf = (record: KeyRecord): KeyView => ({
@@ -123,6 +125,7 @@ export const viewOf = (record: KeyRecord): KeyView => ({
   isLogin: record.isLogin ?? record.isCertificate,
   ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),
   ...(record.versions === undefined ? {} : { versions: record.versions }),
+  ...(record.certificateLabel === undefined ? {} : { certificateLabel: record.certificateLabel }),
 });
 
 /** Thousands of keys have the same few uses, so each list is kept in memory only once. */
@@ -209,6 +212,8 @@ export class KeyEntry {
   declare hasOtherFormat: true | undefined;
   /** Set if the key has a CA certificate or a self-signed one, so that verifiers may have stored it. */
   declare isTrustAnchor: true | undefined;
+  /** See KeyRecord. It stays when the certificate is deleted, so that the key keeps its name. */
+  declare certificateLabel: string | undefined;
   /** Set if a run has written a CSR for the successor. */
   declare hasRequest: true | undefined;
   /** When the copy expires according to the newest check, in milliseconds since the epoch. */
@@ -317,6 +322,7 @@ export class KeyEntry {
     this.isLogin = view.isLogin === true;
     if (view.versionOf !== this.versionOf) this.versionOf = view.versionOf;
     if (view.versions !== this.versions) this.versions = view.versions;
+    if (view.certificateLabel !== undefined) this.certificateLabel = view.certificateLabel;
     this.lastUses = sharedUses(view.uses);
     this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);
     if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;

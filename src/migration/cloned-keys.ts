@@ -2,10 +2,12 @@
  * Names the ways on for non-exportable keys that the vendor's tools may copy. `migrate` does not replace such a key,
  * because a copy is better than a successor, and only the operator knows whether the two devices allow a copy.
  */
+
 import { relative } from 'node:path';
 import { keys as counted } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
+import { shownName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { type Migration, STAGES } from '../playbook/migration-file.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
@@ -16,7 +18,7 @@ export function cloningNotes(migration: Migration, keys: readonly SurveyedKey[])
   for (const [stage, group] of groupBy(cloned, ({ record }) => replacingStage(record))) {
     const [first] = group;
     if (stage === undefined || first === undefined) continue;
-    const labels = group.map(({ record }) => record.label);
+    const labels = group.map(({ record }) => shownName(record));
     notes.push(
       `${counted(group.length, 'non-exportable key')} (${firstNames(labels, 3)}) ${first.reason}: ${first.by}. To generate successors instead, add your inputs to this command: ${replacingCommand(migration, stage)}`,
     );

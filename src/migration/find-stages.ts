@@ -8,7 +8,7 @@ import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { formsOfKey } from '../keys/key-name.ts';
-import type { KeyRecord, Locator } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -86,7 +86,9 @@ export async function findKeyStages(
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
   const own = chosen.filter(({ record }) => !along.has(record));
   const unplanned = new Map(
-    own.filter(needsStage).map(({ record, reason }) => [keptName(record.locator), { label: record.label, reason }]),
+    own
+      .filter(needsStage)
+      .map(({ record, reason }) => [keptName(record.locator), { label: shownName(record), reason }]),
   );
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {
@@ -221,10 +223,7 @@ function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly 
 }
 
 const named = (keys: readonly KeyRecord[], noun: string): string =>
-  `${counted(keys.length, noun)} (${firstNames(
-    keys.map(({ label }) => label),
-    3,
-  )})`;
+  `${counted(keys.length, noun)} (${firstNames(keys.map(shownName), 3)})`;
 
 /** These inputs decide who can use a new KMS key, under which name, where, and for how long. */
 const KMS_KEY_INPUTS = ['multi_region', 'administrators', 'users', 'expires', 'alias_prefix'];

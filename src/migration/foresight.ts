@@ -2,12 +2,14 @@
  * Finds everything that a migration will ask for, so that its first plan can name it. This covers all waves, also if
  * the plan is for one of them.
  */
+
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quantity } from '../encoding/quantities.ts';
+import { shownName } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from '../standing/object-needs.ts';
-import { labelOf, ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-objects.ts';
+import { ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-objects.ts';
 import { openWorkOf } from '../standing/open-work.ts';
 import { placesIn } from '../standing/places.ts';
 import { newTask, TASK_KINDS, type Task } from '../standing/tasks.ts';
@@ -46,6 +48,6 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
       isCertified: record.class === 'private' && (survey.certificates.get(record.id) ?? []).length > 0,
       isTrustAnchor: anchors.has(record),
     };
-    yield { name, label: labelOf(name), hasArrived: false, objection: ONLY_HERE, key };
+    yield { name, label: shownName(record), hasArrived: false, objection: ONLY_HERE, key };
   }
 }

@@ -1,7 +1,7 @@
 /** Names the edits of a migration that have come too late, because `migrate` never changes a key that has arrived. */
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
-import { type KeyRecord, labelText, locatorName } from '../keys/key-record.ts';
+import { type KeyRecord, labelText, locatorName, shownName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -34,7 +34,7 @@ export function lateCorrections(
     if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))
       addTo(namesByDifference, 'another label than the list has now', label);
     for (const difference of changedInputs(arrival, inputs))
-      addTo(namesByDifference, difference, label ?? record.label);
+      addTo(namesByDifference, difference, label || shownName(record));
   }
   return [...namesByDifference].map(
     ([difference, names]) =>

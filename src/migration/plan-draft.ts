@@ -2,7 +2,7 @@ import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { keptName, sharedText } from '../keys/compact-record.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { type Locator, locatorName, shownLabel } from '../keys/key-record.ts';
+import { type Locator, locatorName, shownLabel, shownName } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -70,7 +70,7 @@ export class PlanDraft {
       const locator = namedKey(record);
       const name = keptName(locator);
       const [listing, decision] = [listed?.get(name), this.#leave?.find(locator)];
-      const [label, type] = [shownLabel(record), sharedText(objectType(record))];
+      const [label, type] = [shownLabel(record) || shownName(record), sharedText(objectType(record))];
       const isListed = listing !== undefined;
       const wave = rowOf?.(locator)?.wave;
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {

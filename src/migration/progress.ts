@@ -36,6 +36,8 @@ export interface OpenMigration extends Work {
   readonly mover: string | undefined;
   /** The paths of the CSRs that the runs of this command have written so far. */
   readonly requests: readonly string[];
+  /** The same for the public keys of new pairs. */
+  readonly publicKeyFiles: readonly string[];
 }
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
@@ -72,26 +74,29 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
       : undefined;
   for (const note of (list !== undefined && 'rows' in list && list.notes) || []) await work.caller.notice(note);
   if (!options.dryRun) await recordMigration(options.home, migration);
-  const requests: string[] = [];
+  const written: WrittenFiles = { requests: [], publicKeyFiles: [] };
   const followRun: Follow = async (begin) => {
     const result = await follow(begin);
     if (factLines(result.plan.each, 'certificate-request').length > 0)
-      await addRequests(options.home, result.run, requests);
+      await addWrittenFiles(options.home, result.run, written);
     return result;
   };
   const simulated = [from.name, to.name, migration.escrow ?? []]
     .flat()
     .filter((name) => file.devices[name]?.driver === 'simulated');
   const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
-  return { ...work, escrowGaps, follow: followRun, from, to, simulated, mover, list, requests };
+  return { ...work, escrowGaps, follow: followRun, from, to, simulated, mover, list, ...written };
 }
 
-async function addRequests(home: string, run: string, requests: string[]): Promise<void> {
+type WrittenFiles = Readonly<Record<'requests' | 'publicKeyFiles', string[]>>;
+
+async function addWrittenFiles(home: string, run: string, written: WrittenFiles): Promise<void> {
   await readRun(home, run, async (journal, isOwned) => {
     const record = readRunRecord(journal, isOwned);
     for await (const { item } of record.items(['replaced', 'migrated'])) {
-      const { request } = record.textsOf(item.index);
-      if (request !== undefined) requests.push(relative('.', request));
+      const { request, publicKey } = record.textsOf(item.index);
+      if (request !== undefined) written.requests.push(relative('.', request));
+      if (publicKey !== undefined) written.publicKeyFiles.push(relative('.', publicKey));
     }
   });
 }

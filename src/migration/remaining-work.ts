@@ -1,15 +1,18 @@
 /** Turns the objects that the last check of `migrate` still needs into the tasks for which the command waits. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
+import { otherRequestNames } from '../device/kit/successor-contract.ts';
 import { canCopyObjects } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
-import { labelText, locatorName } from '../keys/key-record.ts';
+import { labelText, locatorName, shownName } from '../keys/key-record.ts';
+import type { KeyView } from '../ledger/entry.ts';
 import { STAGES } from '../playbook/migration-file.ts';
-import { fileName } from '../playbook/plain-label.ts';
+import { keyFileName } from '../playbook/plain-label.ts';
 import type { Context } from '../standing/object-needs.ts';
-import { checkedObject, labelOf, nameOfObject } from '../standing/open-objects.ts';
+import { checkedObject, nameOfObject } from '../standing/open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
 import { here } from '../standing/task-words.ts';
 import { mergeTasks, newTask, type Task, type TaskKind } from '../standing/tasks.ts';
@@ -82,7 +85,7 @@ export class RemainingWork {
     if (list === undefined || unlisted.length === 0) return [];
     const objects = unlisted.slice(0, NAMED_OBJECTS).map((object) => {
       const name = nameOfObject(object);
-      return { name, label: 'key' in object ? labelOf(name) : object.other.name, hasArrived: false };
+      return { name, label: 'key' in object ? shownName(object.key) : object.other.name, hasArrived: false };
     });
     return [newTask('unlisted', { count: unlisted.length, objects })];
   }
@@ -121,20 +124,23 @@ function lostRequests(
   listed: Attempt['listed'],
 ): readonly string[] {
   const { requests, from, to } = migration;
-  const lost: string[] = [];
+  const lost: KeyView[] = [];
   for (const object of objects) {
     if (!('key' in object) || object.result.finding !== 'uncertified') continue;
     const { locator } = object.key;
     const { label = labelText(locator.label) ?? '', id = locator.id } =
       listed?.get(locatorName(locator))?.newName ?? {};
-    const exists = [fileName(label), fileName(label, id)].some((name) => existsSync(join(requests, `${name}.csr`)));
-    if (!exists) lost.push(labelText(locator.label) ?? locator.label);
+    const key = { label, id: locator.id, certificateLabel: object.key.certificateLabel };
+    const names = [`${keyFileName(key)}.csr`, `${keyFileName(key, id)}.csr`];
+    if (label === '') names.push(...otherRequestNames([locator.id, id]));
+    if (!names.some((name) => existsSync(join(requests, name)))) lost.push(object.key);
   }
-  if (lost.length === 0) return [];
-  const inputs = [`prefix=${lost[0]}`, `folder=${here(requests)}`].map(quoted).join(' -i ');
+  const first = lost[0]?.locator.label;
+  if (first === undefined) return [];
+  const inputs = [`prefix=${labelText(first) ?? first}`, `folder=${here(requests)}`].map(quoted).join(' -i ');
   const command = `keyferry run ${STAGES['replace-pairs']} --device source=${from} --device target=${to} -i ${inputs}`;
   return [
-    `The folder ${here(requests)} has no CSR for ${firstNames(lost, 3)}. To write a lost CSR again, run: ${command}`,
+    `The folder ${here(requests)} has no CSR for ${firstNames(lost.map(shownName), 3)}. To write a lost CSR again, run: ${command}`,
   ];
 }
 

@@ -105,7 +105,7 @@ export function planToConfirm(work: OpenMigration, parts: Parts, waitingFor: rea
 }
 
 function documentOf(
-  { migration, options, from, to, simulated, requests }: OpenMigration,
+  { migration, options, from, to, simulated, requests, publicKeyFiles }: OpenMigration,
   parts: Parts,
   waitingFor: readonly Wait[],
 ): Pick<MigrationResult, 'document' | 'exitCode'> {
@@ -122,6 +122,7 @@ function documentOf(
     stages,
     runs: runs.map(summaryJson),
     ...(requests.length > 0 && { requests }),
+    ...(publicKeyFiles.length > 0 && { publicKeyFiles }),
     ...rest,
     waitingFor,
     check,

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { keptName } from '../keys/compact-record.ts';
-import { locatorName } from '../keys/key-record.ts';
+import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/migration-plan-file.ts';
 import { APPEARED, type Pin, pinOf } from '../plan/pinned-items.ts';
@@ -18,7 +18,7 @@ import {
   namedKey,
 } from '../plan-model/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
-import { type Plan, releaseItems } from '../plan-model/model.ts';
+import { itemName, type Plan, releaseItems } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
@@ -94,9 +94,11 @@ export class SavedPlan {
     if ((head.list === null) !== (migration.keys === undefined))
       changes.push(`${migration.file}: the list of keys was ${head.list === null ? 'added' : 'removed'}`);
     else if (list !== undefined) for (const change of this.#changedRows(list.rows)) changes.push(change);
-    for (const { source, label } of leave === null ? [] : stages.flatMap(promisedItems)) {
+    for (const item of leave === null ? [] : stages.flatMap(promisedItems)) {
+      const { source } = item;
       const decision = source.kind === 'key' ? leave?.find(namedKey(source.record)) : undefined;
-      if (decision !== undefined) changes.push(`${decision.by} now leaves ${label} behind: ${decision.reason}`);
+      if (decision !== undefined)
+        changes.push(`${decision.by} now leaves ${itemName(item)} behind: ${decision.reason}`);
     }
     for (const { name } of this.#plan.others) this.#open.add(name);
     for (const stage of stages) for (const name of keysOf(stage).keys()) this.#open.add(name);
@@ -131,8 +133,8 @@ export class SavedPlan {
   surveyed(keys: readonly SurveyedKey[]): void {
     const named = new Set(this.appeared.map(({ label }) => label));
     for (const { record } of keys)
-      if (!this.#open.has(locatorName(record.locator)) && !named.has(record.label))
-        this.appeared.push({ label: record.label, reason: APPEARED });
+      if (!this.#open.has(locatorName(record.locator)) && !named.has(record.label || `id ${record.id}`))
+        this.appeared.push({ label: record.label || shownName(record), reason: APPEARED });
     for (const { record, route } of keys) if (route === 'nothing') this.#open.delete(locatorName(record.locator));
     // Two keys can have one name.
     for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(keptName(record.locator));

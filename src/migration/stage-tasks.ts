@@ -1,12 +1,11 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
-import { locatorName } from '../keys/key-record.ts';
+import { locatorName, shownName } from '../keys/key-record.ts';
 import { isLostUse } from '../plan/highlights.ts';
 import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/migration-file.ts';
 import type { StageDocument } from '../report/documents.ts';
-import { labelOf } from '../standing/open-objects.ts';
 import { NAMED_OBJECTS } from '../standing/open-work.ts';
 import { newTask, type Task, type TaskObject } from '../standing/tasks.ts';
 import { amountOf, type GivenConsents, willExpose } from './planned-stages.ts';
@@ -44,7 +43,7 @@ export class StageTasks {
     if (usages === undefined && !lacksSubject(reason)) return;
     for (const usage of usages ?? []) this.#usages.add(usage);
     const name = namedKey(source.record);
-    const object = { name, label: labelOf(name), hasArrived: false };
+    const object = { name, label: shownName(source.record), hasArrived: false };
     this.#blocked.set(locatorName(name), { input: usages === undefined ? 'subject' : 'usage', object });
   }
 

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
-import { keyKind, shownLabel } from '../keys/key-record.ts';
+import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/highlights.ts';
@@ -12,7 +12,7 @@ import type { Pin } from '../plan/pinned-items.ts';
 import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
-import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { itemName, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import { actionsOf } from '../playbook/actions.ts';
@@ -303,17 +303,21 @@ export function stageDocument(
   { name, note, device, pinned, approvedStep, listsKeys }: Omit<Stage, 'playbook'>,
   { head, items }: Plan,
 ): StageDocument {
-  const gone = (pinned?.pin.missingFrom(items) ?? []).map(({ label, source }) => ({
-    label,
+  const gone = (pinned?.pin.missingFrom(items) ?? []).map((item) => ({
+    label: itemName(item),
     action: 'block',
-    reason: `the plan has it, but ${source.kind === 'key' ? 'the device' : 'the list of files'} no longer does`,
+    reason: `the plan has it, but ${item.source.kind === 'key' ? 'the device' : 'the list of files'} no longer does`,
   }));
-  const reasonsOf = (action: string): StageDocument['blocked'] =>
-    byReason([...gone, ...items].filter((item) => item.action === action)).slice(0, MAX_REASONS);
+  const reasonsOf = (action: string): StageDocument['blocked'] => {
+    const named = items
+      .filter((item) => item.action === action)
+      .map((item) => ({ label: itemName(item), reason: item.reason }));
+    return byReason([...gone.filter((item) => item.action === action), ...named]).slice(0, MAX_REASONS);
+  };
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const first = [note ?? [], head.notable ?? []].flat();
   const notes = new KeyNotes(noun);
-  for (const item of items) if (item.action === 'move') notes.add(item.label, item.notes);
+  for (const item of items) if (item.action === 'move') notes.add(itemName(item), item.notes);
   return {
     stage: name,
     playbook: head.playbook,
@@ -350,6 +354,7 @@ function keyLine({ label, source, action, reason }: PlanItem): NonNullable<Stage
   return [
     {
       label: record.labelIsHex ? shownLabel(record) : record.label,
+      ...(record.label === '' && { name: shownName(record) }),
       id: record.id,
       type: keyKind(record),
       action,

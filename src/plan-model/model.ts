@@ -6,7 +6,7 @@ import type { BoundDevice, Finding, Trust } from '../device/adapter.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
@@ -289,3 +289,7 @@ export const isEscrow = ({ migration }: Pick<PlanHead, 'migration'>): boolean =>
 
 /** Returns the name of the migration whose command has made the plan. */
 export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string | undefined => migration?.split('/')[0];
+
+/** The name of an item for people. `label` is empty for a key without a label. */
+export const itemName = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
+  label === '' && source.kind === 'key' ? shownName(source.record) : label;

@@ -15,6 +15,7 @@ import {
   kebabName,
   locatorDigest,
   locatorName,
+  shownName,
 } from '../keys/key-record.ts';
 import { HIDDEN, RESTRICTION_NAMES } from '../keys/restrictions.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -214,7 +215,7 @@ async function compareKeys(
     return { text: 'it has lost the uses by which keyferry recognises it', isSameKey: true };
   });
   const appeared = [...unmatched.values()].flat().filter(({ isChosen }) => isChosen && head.keyList === undefined);
-  return { changes, appeared: appeared.map(({ record }) => record.label) };
+  return { changes, appeared: appeared.map(({ record }) => record.label || shownName(record)) };
 }
 
 /** True if the key may be the planned one, although it can no longer be compared. */

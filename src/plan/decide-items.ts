@@ -16,7 +16,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, shownName } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -592,6 +592,7 @@ class EarlierItems {
 
 function nameInWords({ label, source }: Candidate): string {
   const id = source.kind === 'key' ? source.record.id : '';
+  if (label === '' && source.kind === 'key') return shownName(source.record);
   return `"${label}"${id === '' ? '' : ` (id ${id})`}`;
 }
 

@@ -6,7 +6,7 @@
 import { arrivalOf } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { isKeyRef, labelHex, locatorName, renamed } from '../keys/key-record.ts';
-import type { DeviceUse, PlanItem, UsedObject } from '../plan-model/model.ts';
+import { type DeviceUse, itemName, type PlanItem, type UsedObject } from '../plan-model/model.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { isKnown, isTemplateKnown, mayRun, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesSource, isDeletedAgain, isKept } from './routes.ts';
@@ -56,7 +56,7 @@ export function* usedObjects(
   for (const step of item === null ? prepare : [...each, ...afterEach]) {
     const device = devices.get(step.target);
     if (device === undefined || !leavesObject(step, playbook) || !mayRun(step, scope)) continue;
-    const label = item?.label ?? null;
+    const label = item === null ? null : itemName(item);
     if (isNameKnown(step, scope)) for (const name of namesOf(step, scope)) yield { device, name, label };
     if (source !== undefined)
       yield { device, name: `from ${source.kind === 'key' ? locatorName(source.record.locator) : source.path}`, label };

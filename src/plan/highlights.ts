@@ -7,7 +7,7 @@ import { USAGE_ATTRIBUTES } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { isRoutineNote } from '../plan-model/causes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
-import type { CountedDifference, Plan, PlanHead } from '../plan-model/model.ts';
+import { type CountedDifference, itemName, type Plan, type PlanHead } from '../plan-model/model.ts';
 import { fillsExistingKeys, sourceFate, workOf } from '../plan-model/work.ts';
 import { differenceSentences } from './differences.ts';
 
@@ -78,11 +78,11 @@ export const notableDifferences = ({ differences = [] }: PlanHead): readonly str
 /** Sums up the notes about the items that move, except those that only repeat what the plan is for. */
 export function notableNotes({ items }: Plan, noun: string): readonly string[] {
   const summary = new KeyNotes(noun);
-  for (const { action, label, notes } of items)
-    if (action === 'move')
+  for (const item of items)
+    if (item.action === 'move')
       summary.add(
-        label,
-        notes.filter((note) => !isRoutineNote(note)),
+        itemName(item),
+        item.notes.filter((note) => !isRoutineNote(note)),
       );
   return summary.sentences;
 }

@@ -1,9 +1,11 @@
 /**
  * Says which keys of the source device a playbook leaves out, and what the operator can change if it was not meant to.
  */
+
 import { count } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames, namesAndMore } from '../encoding/wording.ts';
+import { shownName } from '../keys/key-record.ts';
 import type { Expression, Playbook, Scope } from '../playbook/model.ts';
 import { losesKeys } from './plan-findings.ts';
 import { keyScope, type OverKeys, type SourceKey } from './sources.ts';
@@ -52,7 +54,7 @@ export function leftOutByDefault({ keys, over, playbook, inputs }: KeyChoice): n
 /** For a plan with a list. `listed` are the keys that the list names, and `total` counts those of the device. */
 export function unselectedWarnings(listed: readonly SourceKey[], device: string, total: number): readonly string[] {
   const keys = listed.filter(({ record }) => record.class !== 'public');
-  const others = keys.filter(({ isChosen }) => !isChosen).map(({ record }) => record.label);
+  const others = keys.filter(({ isChosen }) => !isChosen).map(({ record }) => shownName(record));
   const examples = firstNames(others, 3);
   return [
     ...(keys.length < total ? [`the list names ${count(keys.length)} of the ${count(total)} keys on ${device}`] : []),

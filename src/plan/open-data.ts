@@ -5,7 +5,7 @@
 
 import { count, quantity } from '../encoding/quantities.ts';
 import { firstNames, namesAndMore } from '../encoding/wording.ts';
-import { canReadData, type KeyRecord } from '../keys/key-record.ts';
+import { canReadData, type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../ledger/listed-files.ts';
@@ -15,7 +15,6 @@ import { OPEN_DATA } from '../plan-model/causes.ts';
 import { statementOf } from '../plan-model/key-list.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
-import { nameOfKey } from './replaced-signers.ts';
 import { deletesSource } from './routes.ts';
 
 /** The warning names at most this many keys. */
@@ -54,7 +53,7 @@ export function openDataWarnings({ playbook, inputs, items }: PlannedWork, ledge
 const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: (data: OldData) => OldData): readonly string[] =>
   [...keys].flatMap((key) => {
     const data = ledger.openDataOf(key);
-    return data === null || isDataDone(afterRun(data)) ? [] : [key.label];
+    return data === null || isDataDone(afterRun(data)) ? [] : [shownName(key)];
   });
 
 function warning(labels: readonly string[], which: string): readonly string[] {
@@ -88,7 +87,7 @@ export async function lateKeyWarnings(
     const late = await ledger.keysSince({ serial: keys[0]?.locator.serial ?? '', statement }, keys);
     if (late.length === 0) continue;
     warnings.push(
-      `${quantity(late.length, 'key')} appeared after keyferry had first read the statement elsewhere: ${namesAndMore(late.map(nameOfKey), NAMED_LATE_KEYS)}. No other key reads the data of such a key, so make sure that the statement is true for it.`,
+      `${quantity(late.length, 'key')} appeared after keyferry had first read the statement elsewhere: ${namesAndMore(late.map(shownName), NAMED_LATE_KEYS)}. No other key reads the data of such a key, so make sure that the statement is true for it.`,
     );
   }
   return warnings;

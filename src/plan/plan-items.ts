@@ -159,7 +159,9 @@ async function keyCandidates(
     takesVersions ? all.filter(({ record }) => record.versionOf === undefined) : all;
   // A listed version stays behind if its key is not listed.
   const labels = new Set(takesVersions ? wanted.map(({ record }) => record.label) : []);
-  const unaccompanied = takesVersions ? wanted.filter(({ record }) => !labels.has(record.versionOf ?? '')) : wanted;
+  const unaccompanied = takesVersions
+    ? wanted.filter(({ record }) => record.versionOf === undefined || !labels.has(record.versionOf))
+    : wanted;
   const warnings =
     listed === undefined
       ? leftOutWarnings({ device, keys: whole(keys), over, playbook, inputs })

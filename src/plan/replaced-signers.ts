@@ -4,7 +4,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRecord, shownLabel } from '../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
 import { type Roles, type SignerKind, signerKind } from '../ledger/gate/needs/trust.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -28,8 +28,6 @@ const CONSEQUENCES: Readonly<Record<SignerKind, readonly [has: string, follows: 
   ],
   'end-entity': ['with a certificate from a CA', 'Verifiers accept the new certificate, unless they pin the key.'],
 };
-
-export const nameOfKey = (key: KeyRecord): string => shownLabel(key) || `id ${key.id}`;
 
 /** A signing key that will get a successor. */
 export interface ReplacedSigner {
@@ -66,7 +64,7 @@ export function signerSentences(source: BoundDevice, signers: readonly ReplacedS
     if (names.length === 0) continue;
     sentences.push(`${quantity(names.length, 'signing key')} ${has}: ${firstNames(names, NAMED)}. ${follows}`);
   }
-  const wallets = keys.filter(({ curve }) => curve === 'secp256k1').map(nameOfKey);
+  const wallets = keys.filter(({ curve }) => curve === 'secp256k1').map(shownName);
   if (wallets.length > 0)
     sentences.push(
       `${quantity(wallets.length, 'secp256k1 key')}: ${firstNames(wallets, NAMED)}. Such a key is often a wallet, whose funds must be moved with the old key.`,
@@ -85,7 +83,7 @@ function unreadable(error: unknown): Roles {
 
 function nameWithEnd(key: KeyRecord, roles: Roles): string {
   const days = roles.flatMap((role) => (role?.isAuthority ? role.lastDay : [])).sort();
-  return days.length === 0 ? nameOfKey(key) : `${nameOfKey(key)} (CRLs until ${days.at(-1)} at the latest)`;
+  return days.length === 0 ? shownName(key) : `${shownName(key)} (CRLs until ${days.at(-1)} at the latest)`;
 }
 
 interface Planning {
@@ -104,7 +102,7 @@ export async function trustWarnings(items: readonly PlanItem[], planning: Planni
     const replaced = recordsOf(items.filter(({ action }) => action === 'move'));
     warnings.push(...signerSentences(source, await signersAmong(source, replaced, planning.fingerprint)));
   }
-  const open = recordsOf(items.filter(({ isTrustOpen }) => isTrustOpen)).map(nameOfKey);
+  const open = recordsOf(items.filter(({ isTrustOpen }) => isTrustOpen)).map(shownName);
   if (open.length > 0)
     warnings.push(
       `Verifiers may still need signatures of ${quantity(open.length, 'replaced key')} (${firstNames(open, NAMED)}). A rollback undoes this step. The destruction waits for a statement, with -i trust=… or under trust in the migration.`,
@@ -119,7 +117,7 @@ const recordsOf = (items: readonly PlanItem[]): readonly KeyRecord[] =>
 export function trustStatementsIn(items: readonly PlanItem[]): readonly string[] {
   const stated = items.filter(({ trust, action }) => trust !== undefined && action === 'move');
   return [...groupBy(stated, ({ trust }) => trust)].map(([text, group]) => {
-    const names = recordsOf(group).map(nameOfKey);
+    const names = recordsOf(group).map(shownName);
     return `About trust in ${quantity(names.length, 'signing key')} (${firstNames(names, NAMED)}), the operator says: "${text}"`;
   });
 }

@@ -5,7 +5,7 @@
 
 import { count } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
-import { USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
+import { shownName, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { PlanItem, PlanStepLine } from '../plan-model/model.ts';
 
@@ -27,7 +27,7 @@ export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger
     if (!entry?.isSwitchedOff) continue;
     const off = entry.uses.filter((use) => source.record.attributes[use] === false);
     for (const use of off) lacking.add(use);
-    if (off.length > 0) labels.push(entry.label);
+    if (off.length > 0) labels.push(shownName(entry));
   }
   if (labels.length === 0) return [];
   const uses = USAGE_ATTRIBUTES.filter((use) => lacking.has(use)).join(', ');

@@ -9,7 +9,7 @@ import { type BoundDevice, type Finding, isNotYet } from '../device/adapter.ts';
 import { builtInAction } from '../device/built-in/built-ins.ts';
 import { type CertificateRoom, certificateOverflow } from '../device/certificate-room.ts';
 import { quantity } from '../encoding/quantities.ts';
-import { isKeyRef, isObjectClass, type KeyRecord, renamed } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, renamed, shownName } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { SamePaths } from '../storage/same-path.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
@@ -163,7 +163,7 @@ export function arrivalNames(
     // Two old keys must never share one successor.
     if (step.spec.role?.kind === 'replace') {
       const text = `${step.target}/${record.class}/${record.id}/${record.locator.label}`;
-      names.push({ kind: 'name', value: record.label, device, isUnique: true, text });
+      names.push({ kind: 'name', value: shownName(record), device, isUnique: true, text });
     }
     for (const name of step.spec.unique ?? []) {
       const value = isFile(step, name) ? undefined : uniqueValue(step, name, scope);

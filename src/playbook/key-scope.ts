@@ -1,7 +1,7 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
 import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../keys/key-record.ts';
 import type { KeyScope } from './model.ts';
-import { fileName, plainLabel } from './plain-label.ts';
+import { keyFileName, plainLabel } from './plain-label.ts';
 
 /** The decisions of the plan about a key. */
 export interface PlannedKey {
@@ -18,12 +18,17 @@ type Field = (record: KeyRecord, newName: NewName | undefined) => string | numbe
 
 const newLabelOf = ({ label }: KeyRecord, newName: NewName | undefined): string => newName?.label ?? label;
 
+function fileNameOf(record: KeyRecord, newName: NewName | undefined, addedId?: string): string {
+  const { id, certificateLabel } = record;
+  return keyFileName({ label: newLabelOf(record, newName), id, certificateLabel }, addedId);
+}
+
 const FIELDS: Readonly<Record<string, Field>> = {
   label: ({ label }) => label,
   new_label: newLabelOf,
   plain_label: (record, newName) => plainLabel(newLabelOf(record, newName)),
-  file_name: (record, newName) => fileName(newLabelOf(record, newName)),
-  file_name_with_id: (record, newName) => fileName(newLabelOf(record, newName), newName?.id ?? record.id),
+  file_name: (record, newName) => fileNameOf(record, newName),
+  file_name_with_id: (record, newName) => fileNameOf(record, newName, newName?.id ?? record.id),
   id: ({ id }) => id,
   class: (record) => record.class,
   type: ({ type }) => type,

@@ -56,3 +56,21 @@ export function fileName(label: string, id?: string): string {
   const name = (plain === '' && label !== '' ? digestOf(label) : plain) + (id === undefined ? '' : `-${id}`);
   return name.length <= LONGEST_FILE_NAME ? name : `${name.slice(0, LONGEST_FILE_NAME - 9)}-${digestOf(name)}`;
 }
+
+interface FiledKey {
+  /** The label that the key will have, as text. */
+  readonly label: string;
+  readonly id: string;
+  readonly certificateLabel?: string | undefined;
+}
+
+/**
+ * Like `fileName`, but a key without a label goes by the label of its certificate, or by its id. Such a name is never
+ * empty, and never begins with a hyphen. `addedId` becomes the end of a name that has no id yet.
+ */
+export function keyFileName({ label, id, certificateLabel = '' }: FiledKey, addedId?: string): string {
+  if (label !== '') return fileName(label, addedId);
+  const borrowed = fileName(certificateLabel).replace(/^-+/, '');
+  if (borrowed !== '') return fileName(borrowed, addedId);
+  return id === '' ? fileName('unnamed', addedId || undefined) : fileName('id', id);
+}

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { count, time } from '../encoding/quantities.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { isRoutineNote } from '../plan-model/causes.ts';
-import { isEscrow } from '../plan-model/model.ts';
+import { isEscrow, itemName } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Overview } from '../standing/overview.ts';
 import type { RunRecord } from '../standing/run-record.ts';
@@ -77,7 +77,7 @@ function notesOf(items: readonly LatestItem[], { overview, verdicts }: PageFacts
   const [notable, routine] = [new KeyNotes(), new KeyNotes()];
   for (const { stored } of items) {
     if (stored.state !== 'migrated') continue;
-    for (const note of stored.item.notes) (isRoutineNote(note) ? routine : notable).add(stored.item.label, [note]);
+    for (const note of stored.item.notes) (isRoutineNote(note) ? routine : notable).add(itemName(stored.item), [note]);
   }
   const inVerdict = new Set(verdicts.flatMap(verdictSentences));
   const knowledge = overview.knowledge.filter((sentence) => !inVerdict.has(sentence));

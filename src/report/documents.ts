@@ -222,6 +222,8 @@ export interface CheckDocument {
   readonly counts: Readonly<Record<string, number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
+    /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */
+    readonly name?: string;
     /** Only for a key whose successor or copy cannot read its data: the statement that no other data needs it. */
     readonly statement?: string;
     /** Only for a replaced signing key: the statement that nobody needs its signatures. */
@@ -233,6 +235,8 @@ export interface CheckDocument {
 }
 
 export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> {
+  /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */
+  readonly name?: string;
   readonly mayGo: boolean;
   /** Set if a decision leaves the object behind. It may then go although needs are open. */
   readonly decision: Readonly<Record<'by' | 'reason', string>> | null;
@@ -312,6 +316,8 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly runs: readonly RunDocument[];
   /** The paths of the CSRs that these runs have written. Absent if there are none. */
   readonly requests?: readonly string[];
+  /** The paths of the public keys of the new pairs, in PEM. Absent if there are none. */
+  readonly publicKeyFiles?: readonly string[];
   /** The number of replaced keys for which `--cut-over` has recorded that no application uses them. Absent if none. */
   readonly cutOverKeys?: number | undefined;
   readonly waitingFor: readonly Wait[];
@@ -374,7 +380,10 @@ export interface StageDocument {
   readonly skipped: StageDocument['blocked'];
   /** Only with `--items`: every item of the plan. The stage processes the items whose `action` is `move`. */
   readonly keys?: readonly (Pick<PlannedItem, 'label' | 'action' | 'reason'> &
-    Readonly<Record<'id' | 'type', string>>)[];
+    Readonly<Record<'id' | 'type', string>> & {
+      /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */
+      readonly name?: string;
+    })[];
   /** True if the stage needs the result of an earlier one. Only its total is known then. */
   readonly isLater?: boolean;
   /** The id of its run, if this command has started one. */

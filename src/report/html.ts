@@ -10,7 +10,7 @@ import { Ledger } from '../ledger/ledger.ts';
 import { addRun } from '../ledger/run-facts.ts';
 import { isMissed, missedCount } from '../plan/missed-keys.ts';
 import { isEnding, readReason } from '../plan-model/causes.ts';
-import type { PlanHead } from '../plan-model/model.ts';
+import { itemName, type PlanHead } from '../plan-model/model.ts';
 import {
   FOR_PEOPLE,
   isForPeople,
@@ -126,7 +126,7 @@ function addKey(found: KeyFacts, stored: StoredItem, plan: PlanHead): void {
   const { rows, failed, arrivals, failures, others } = found;
   const { state, at, verification, item } = stored;
   if (state === 'migrated' && verification?.result === 'same') found.compared += 1;
-  if (state === 'migrated') found.notes.add(item.label, item.notes);
+  if (state === 'migrated') found.notes.add(itemName(item), item.notes);
   const isFailure = state === 'failed' || state === 'needs-attention';
   const isMissing = isFailure || isMissed(plan, stored);
   rows.push(keyRow(stored, plan, outcomeWord(plan)));

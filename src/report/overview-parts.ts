@@ -1,6 +1,6 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
 
-import { locatorDigest, locatorName } from '../keys/key-record.ts';
+import { locatorDigest, locatorName, shownName } from '../keys/key-record.ts';
 import { readReason } from '../plan-model/causes.ts';
 import { type Overview, PLACES, placeWords } from '../standing/overview.ts';
 import { outcomeOf, type Place, type PlacedKey } from '../standing/places.ts';
@@ -20,6 +20,8 @@ export interface PlaceRow {
   /** For a key: its id in the plan of its run. Null for other objects. */
   readonly key: string | null;
   readonly label: string;
+  /** The label, or the name that screens show for a key without one. */
+  readonly name: string;
   readonly kind: string;
   readonly id: string;
   readonly place: Place;
@@ -39,6 +41,7 @@ function keyRow(key: PlacedKey): PlaceRow {
   return {
     key: outcome?.item ?? locatorDigest(locator),
     label,
+    name: label || shownName(entry),
     kind,
     id: locator.id,
     place,
@@ -55,6 +58,7 @@ function* objectRows({ places }: Overview): Iterable<PlaceRow> {
     yield {
       key: null,
       label: object.name,
+      name: object.name,
       kind: object.kind,
       id: object.id,
       place,
@@ -83,12 +87,12 @@ export function exceptionsOf(overview: Overview, isListed?: (name: string) => bo
     (arrival !== 'moved' || place === 'needsAttention') && (isListed?.(locatorName(entry.locator)) ?? true);
   const objects = isListed === undefined ? [...objectRows(overview)].filter(({ place }) => place !== 'moved') : [];
   const rows = [
-    ...overview.places.keys.filter(isException).map((key) => ({ ...keyRow(key), name: placeName(key) })),
-    ...objects.map((row) => ({ ...row, name: PLACES[row.place].name })),
+    ...overview.places.keys.filter(isException).map((key) => ({ ...keyRow(key), group: placeName(key) })),
+    ...objects.map((row) => ({ ...row, group: PLACES[row.place].name })),
   ];
-  const listed = rows.map(({ name, ...row }) => {
+  const listed = rows.map(({ group, ...row }) => {
     const why = readReason(row.reason).text;
-    return { group: why === '' ? name : `${name} (${why})`, cells: [row.label, row.kind, row.id, row.run ?? ''] };
+    return { group: why === '' ? group : `${group} (${why})`, cells: [row.name, row.kind, row.id, row.run ?? ''] };
   });
   return keyList(['Label', 'Type', 'Id', 'Run'], listed) || html`<p>None.</p>`;
 }

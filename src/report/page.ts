@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { readable, shownLabel } from '../keys/key-record.ts';
+import { inWords, readable, shownLabel, shownName } from '../keys/key-record.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { countsBar, type Share } from './charts.ts';
 import { type Content, embeddedJson, html, Markup } from './markup.ts';
@@ -17,7 +17,7 @@ export const PAGE_START = '<!doctype html>\n<html lang="en" data-by="keyferry">'
 export const NOT_RECORDED = 'not recorded';
 
 export const labelOf = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
-  source.kind === 'key' ? shownLabel(source.record) : label;
+  source.kind === 'key' ? shownLabel(source.record) || shownName(source.record) : label;
 
 /**
  * Shortens `already on cluster as secret key "a" (id 01)` if the source has the same name. Other names stay, because
@@ -27,6 +27,7 @@ export function withoutOwnName(reason: string, { source }: Pick<PlanItem, 'sourc
   if (source.kind !== 'key') return reason;
   const { label, labelIsHex, id, class: keyClass } = source.record;
   const name = labelIsHex ? `label 0x${label}` : `"${label}"`;
+  if (label === '' && id !== '') return reason.replace(` as ${inWords(source.record.locator)}`, '');
   return reason.replace(` as ${keyClass} key ${name}${id === '' ? '' : ` (id ${id})`}`, '');
 }
 

@@ -10,7 +10,7 @@ import { type KeyRecord, labelText, readable } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { effectivePlaybook } from '../plan/routes.ts';
 import { itemScope as fileScope } from '../plan/sources.ts';
-import type { Plan, PlanDevice, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { itemName, type Plan, type PlanDevice, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { ownCanaryName } from '../playbook/canary-kinds.ts';
 import { keyScope } from '../playbook/key-scope.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -199,7 +199,7 @@ function headingOf({ key, label, source }: PlanItem): string {
     id === '' ? 'no id' : `id ${id}`,
     kcv === null ? 'no KCV' : `KCV ${kcv}`,
   ];
-  return `Key ${JSON.stringify(label)} (${key}; ${facts.join(', ')})`;
+  return `Key ${JSON.stringify(itemName({ label, source }))} (${key}; ${facts.join(', ')})`;
 }
 
 function itemScope(item: PlanItem, scope: Scope, role: string): Scope {

@@ -1,5 +1,7 @@
 /** A concern is one entry under "What needs attention". */
+
 import { keys } from '../encoding/quantities.ts';
+import { shownName } from '../keys/key-record.ts';
 import type { PlacedKey } from './places.ts';
 import type { Group } from './suggested-commands.ts';
 import type { TaskKind } from './tasks.ts';
@@ -27,7 +29,7 @@ export interface Concern {
 }
 
 export const labelsOf = (placed: readonly PlacedKey[]): readonly string[] =>
-  placed.map(({ entry }) => entry.label).sort();
+  placed.map(({ entry }) => shownName(entry)).sort();
 
 /** Returns the first word for one key, and the second for several. */
 export const form = (all: { readonly length: number }, one: string, several: string): string =>

@@ -5,6 +5,7 @@
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { dayOf, keys } from '../encoding/quantities.ts';
+import { shownName } from '../keys/key-record.ts';
 import type { Opener } from '../ledger/folders.ts';
 import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
@@ -165,7 +166,7 @@ interface Failure {
   readonly label: string;
 }
 
-const failedKey = ({ entry }: PlacedKey): Failure => ({ run: outcomeOf(entry)?.by.run ?? '', label: entry.label });
+const failedKey = ({ entry }: PlacedKey): Failure => ({ run: outcomeOf(entry)?.by.run ?? '', label: shownName(entry) });
 
 function failures({ records }: KnownRuns, failed: readonly Failure[], noun: 'key' | 'file'): readonly Concern[] {
   return [...groupBy(failed, ({ run }) => run)].map(([run, all]) => {

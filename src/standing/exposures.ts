@@ -1,7 +1,7 @@
 /** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { OWN_FORMAT } from '../keys/differences.ts';
-import { isEscrow, type PlanDevice, type PlanHead } from '../plan-model/model.ts';
+import { isEscrow, itemName, type PlanDevice, type PlanHead } from '../plan-model/model.ts';
 import { isForPeople, type Work, workOf } from '../plan-model/work.ts';
 import type { RunRecord } from './run-record.ts';
 
@@ -61,7 +61,7 @@ export class Exposures {
     for await (const stored of items(['migrated', 'replaced', 'needs-attention'])) {
       const serial = targetKeyOf(stored)?.locator.serial;
       const device = plan.devices.find((each) => each.serial === serial);
-      if (device !== undefined) this.#groupOf(device, kind).labels.push(stored.item.label);
+      if (device !== undefined) this.#groupOf(device, kind).labels.push(itemName(stored.item));
       else if (!this.unclearRuns.includes(run)) this.unclearRuns.push(run);
     }
   }
@@ -80,7 +80,7 @@ async function plaintextRunOf({ run, plan, items }: RunRecord): Promise<Plaintex
   let isCertain = false;
   for await (const stored of items()) {
     if (stored.item.action !== 'move') continue;
-    labels.push(stored.item.label);
+    labels.push(itemName(stored.item));
     isCertain ||= hasResult(stored) || stored.state === 'rolled-back';
   }
   return { run, noun: workOf(plan).noun, isForPeople: isForPeople(plan), isCertain, labels };

@@ -1,4 +1,5 @@
 /** Counts how far the objects of a migration have come, and collects what the operator has stated about them. */
+import { shownName } from '../keys/key-record.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -44,7 +45,7 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
   const trust = new Map<string, string[]>();
   for (const { entry, arrival } of places.keys) {
     const trusted = acceptedTrust(entry, ledger);
-    if (trusted !== undefined) addTo(trust, trusted, entry.label || `id ${entry.locator.id}`);
+    if (trusted !== undefined) addTo(trust, trusted, shownName(entry));
     if (arrival !== 'replaced' && !entry.hasOtherFormat) continue;
     if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
     const { text: recorded = null, at = 0 } = entry.statement ?? {};

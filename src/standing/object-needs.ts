@@ -152,7 +152,8 @@ function* needsBeforeArrival({ name, key, hasArrived }: OpenObject, { migration 
   if (key === undefined) return;
   if (key.isReplaced) {
     const writesRequest = name.class === 'private' && key.view.uses.includes('sign');
-    if (writesRequest && key.isCertified === false && !choices.inputs.subject) yield { kind: 'subject', isDue: true };
+    const isAnswered = Boolean(choices.inputs.subject) || choices.inputs.without_csr === 'true';
+    if (writesRequest && key.isCertified === false && !isAnswered) yield { kind: 'subject', isDue: true };
     return;
   }
   const route = ROUTES.find((each) => each.exposes && each.from === from.adapter && each.to === to.adapter);

@@ -3,7 +3,7 @@
  * about them, and this file gives all three one form.
  */
 import type { Versioned } from '../keys/key-name.ts';
-import { type Locator, labelText } from '../keys/key-record.ts';
+import { type Locator, shownName } from '../keys/key-record.ts';
 import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../ledger/entry.ts';
 import type { Finding } from '../ledger/gate/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -38,9 +38,6 @@ export const objectionOf = (finding: Finding): Objection => ({ finding, reason: 
 
 export const ONLY_HERE = objectionOf('only-here');
 
-export const labelOf = ({ label, id }: Pick<Locator, 'label' | 'id'>): string =>
-  (labelText(label) ?? label) || `id ${id}`;
-
 export const nameOfObject = (object: ListedObject): TaskObject['name'] =>
   'key' in object ? namedKey(object.key) : { ...object.other, class: object.other.kind };
 
@@ -58,7 +55,7 @@ export function checkedObject(object: ListedObject & { readonly result: CheckRes
   const isReplaced = arrival === undefined ? !view.exportable : arrival.kind === 'successor';
   return {
     name: namedKey(view),
-    label: labelOf(view.locator),
+    label: shownName(view),
     hasArrived: arrival !== undefined,
     objection: result,
     key: { view, entry, isReplaced, isCertified, isTrustAnchor },
@@ -80,7 +77,7 @@ export function* recordedObjects(
     if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);
   for (const locator of seenKeys)
     if (ledger.isCounted(locator) && ledger.find({ locator }) === undefined)
-      yield { name: locator, label: labelOf(locator), hasArrived: false, objection: ONLY_HERE };
+      yield { name: locator, label: shownName({ locator }), hasArrived: false, objection: ONLY_HERE };
 }
 
 /** Returns the keys of the migration that need nothing but their retirement. */
@@ -115,7 +112,7 @@ function recordedKey(placed: PlacedKey, ledger: Ledger): OpenObject {
   const { isCertified, isTrustAnchor = false } = entry;
   return {
     name: namedKey(entry),
-    label: labelOf(entry.locator),
+    label: shownName(entry),
     hasArrived: arrival !== null,
     objection: recordedObjection(placed, ledger),
     key: { view: entry, entry, isReplaced, isCertified, isTrustAnchor },

@@ -47,6 +47,8 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
 }
 
+const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
+
 class Tally {
   readonly #limit: number;
   readonly #objects: TaskObject[] = [];
@@ -54,6 +56,7 @@ class Tally {
   readonly #lost = new Set<string>();
   #count = 0;
   #isDue = false;
+  #hasTrustAnchor = false;
   #example = { label: '', reason: '' };
 
   constructor(limit: number) {
@@ -65,6 +68,7 @@ class Tally {
     if (isTelling && this.#example.reason === '') this.#example = { label, reason: objection.reason };
     this.#count += 1;
     this.#isDue ||= isDue;
+    this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
     this.#objects.push({ name, label, hasArrived });
     if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
     const noun = files !== undefined ? 'file' : key === undefined ? 'object' : 'key';
@@ -82,13 +86,15 @@ class Tally {
     this.#keepFirst();
     const hasReason = (kind === 'decision' || kind === 'rollover') && this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
+    const remarks = hasReason ? [remark] : [];
+    if (kind === 'certificates' && this.#hasTrustAnchor) remarks.push(SELF_SIGNED);
     return newTask(kind, {
       isDue: this.#isDue,
       count: this.#count,
       objects: this.#objects,
       amounts: this.#amounts,
       values: kind === 'uses' ? [...this.#lost] : [],
-      remarks: hasReason ? [remark] : [],
+      remarks,
     });
   }
 }

@@ -53,7 +53,16 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
     case 'escrow-device':
       return [{ name: 'escrow', value: 'DEVICE', isChoice: true, comment: 'a second HSM of the devices file' }];
     case 'subject':
-      return [{ section: 'inputs', name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' }];
+      return [
+        { section: 'inputs', name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' },
+        {
+          section: 'inputs',
+          name: 'without_csr',
+          value: 'true',
+          isChoice: true,
+          comment: 'if they need no certificate',
+        },
+      ];
     case 'usage':
       return task.values.map((value) => ({ section: 'inputs', name: 'usage', value, isChoice: true }));
     case 'uses': {
@@ -76,15 +85,21 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
 }
 
 /** Each key gets a line of its own, because people must think about each. */
-function trustEntry({ name }: TaskObject, { objects }: Task, { choices }: FollowedMigration): readonly Addition[] {
+function trustEntry(
+  { name, label: shown }: TaskObject,
+  { objects }: Task,
+  { choices }: FollowedMigration,
+): readonly Addition[] {
   const isLabelShared = objects.some((other) => other.name !== name && other.name.label === name.label);
   // If a statement names the key already, its name fits other keys too.
   const needsId = isLabelShared || choices.trustIn(name).length > 0;
   const label = labelText(name.label) ?? '';
   const text = needsId ? name.id || label : label || name.id;
-  return text === ''
-    ? []
-    : [{ section: 'trust', value: `{ keys: [${inQuotes(text)}], statement: "REASON, says NAME" }` }];
+  if (text === '') return [];
+  const entry: Addition = { section: 'trust', value: `{ keys: [${inQuotes(text)}], statement: "REASON, says NAME" }` };
+  // The label of a certificate matches no key, but people know the key by it.
+  const isNamedByCertificate = name.label === '' && shown !== `id ${name.id}`;
+  return [isNamedByCertificate ? { ...entry, comment: inQuotes(shown) } : entry];
 }
 
 /** YAML reads these escapes too. Terminals and migration.yaml do not accept the invisible characters themselves. */

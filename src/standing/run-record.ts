@@ -111,8 +111,8 @@ export interface RunRecord {
   /** Works as long as the journal is open. */
   readonly entries: Journal['entries'];
   /**
-   * Returns the texts that the steps of an item have returned, by the name of the output, such as `alias`. Works as
-   * long as the journal is open.
+   * Returns the texts that the steps of an item have returned, by the name of the output, such as `alias`. `request`
+   * is the path of the CSR, and `publicKey` that of the public key. Works as long as the journal is open.
    */
   textsOf(item: number): Readonly<Record<string, string>>;
 }
@@ -329,6 +329,7 @@ function outputTexts(journal: Journal, item: number): Record<string, string> {
     if (entry.kind !== 'outcome' || entry.result !== 'applied') continue;
     for (const [name, value] of Object.entries(entry.outputs ?? {})) if (typeof value === 'string') texts[name] = value;
   }
+  if (texts.public_key_file !== undefined) texts.publicKey = texts.public_key_file;
   return texts;
 }
 

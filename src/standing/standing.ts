@@ -5,13 +5,13 @@
 import { resolve } from 'node:path';
 import { quoted } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
-import type { Locator } from '../keys/key-record.ts';
+import { type Locator, shownName } from '../keys/key-record.ts';
 import type { KeyEntry, KeyView } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
-import { labelOf, recordedObjects, settledKeys } from './open-objects.ts';
+import { recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
@@ -49,11 +49,11 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
  * Step 3 asks for the statement about other data, even if every key has a copy. `unstated` are the keys without one.
  */
 export function lastStatement(
-  unstated: readonly Pick<KeyView, 'locator' | 'versionOf' | 'versions'>[],
+  unstated: readonly Pick<KeyView, 'locator' | 'versionOf' | 'versions' | 'certificateLabel'>[],
 ): readonly Task[] {
   if (unstated.length === 0) return [];
-  const names = unstated.slice(0, NAMED_OBJECTS).map(namedKey);
-  const objects = names.map((name) => ({ name, label: labelOf(name), hasArrived: true }));
+  const named = unstated.slice(0, NAMED_OBJECTS);
+  const objects = named.map((key) => ({ name: namedKey(key), label: shownName(key), hasArrived: true }));
   return [newTask('last-statement', { count: unstated.length, objects })];
 }
 

@@ -37,7 +37,8 @@ type Words = (task: Task, migration: FollowedMigration) => string;
 const WORDS: Readonly<Record<TaskKind, Words>> = {
   'way-back': ({ values }) => returnAdvice(values),
   'escrow-device': escrowDevice,
-  subject: (task) => `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate.`,
+  subject: (task) =>
+    `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
   uses: lostUses,

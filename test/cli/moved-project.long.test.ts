@@ -115,7 +115,12 @@ describe('a project that is copied or moved', () => {
     await kill(original, 'generate-successor-pair');
     await elsewhere(original, async (project) => {
       expect(await project.json(0, 'resume')).toMatchObject({ summary: { replaced: 2 } });
-      expect(namesIn(project, 'requests')).toEqual(['web-0001.csr', 'web-0002.csr']);
+      expect(namesIn(project, 'requests')).toEqual([
+        'web-0001.csr',
+        'web-0001.pub.pem',
+        'web-0002.csr',
+        'web-0002.pub.pem',
+      ]);
     });
   });
 });

@@ -13,7 +13,7 @@ const between = (source: string, target: string): MigrationFixture =>
   new MigrationFixture(simulated('source', source) + simulated('target', target));
 
 function verifyRequests({ dir }: MigrationFixture): readonly string[] {
-  const names = readdirSync(join(dir, 'requests'));
+  const names = readdirSync(join(dir, 'requests')).filter((name) => name.endsWith('.csr'));
   for (const name of names)
     execFileSync('openssl', ['req', '-in', join(dir, 'requests', name), '-noout', '-verify'], { stdio: 'pipe' });
   return names;

@@ -44,7 +44,7 @@ const summaryOf = async (fixture: PlaybookFixture): Promise<readonly string[]> =
 /** OpenSSL must accept each CSR, and it must have the public key of the KMS key with its name. */
 async function expectRequests(fixture: PlaybookFixture, labels: readonly string[]): Promise<void> {
   const cwd = join(fixture.dir, 'requests');
-  expect(readdirSync(cwd).sort()).toEqual(labels.map((label) => `${label}.csr`));
+  expect(readdirSync(cwd).sort()).toEqual(labels.flatMap((label) => [`${label}.csr`, `${label}.pub.pem`]));
   const kms = await aKmsService({ stateDir: join(fixture.dir, 'state/account'), clock: Date.now });
   for (const label of labels) {
     const shown = execFileSync('sh', ['-c', `openssl req -in ${label}.csr -noout -verify -pubkey 2>&1`], { cwd });

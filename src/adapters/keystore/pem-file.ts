@@ -1,7 +1,9 @@
 /** Reads PEM (RFC 7468) with any keys and certificates, also of OpenSSH, and one key in DER or bare base64. */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { elementsOf } from '../../encoding/der.ts';
 import { PEM_LABEL } from '../../encoding/pem.ts';
+import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { certificatesOfPkcs7 } from '../../formats/certificates/pkcs7.ts';
 import { pemFrom, textFrom } from '../../storage/read-file.ts';
 import {
@@ -13,6 +15,7 @@ import {
   type NamedCertificate,
   type Passwords,
   publicKeyExtra,
+  unreadable,
   unsupported,
   wiping,
   withAny,
@@ -34,6 +37,14 @@ interface Block {
 const NAMED_CURVE = /^Bg[\w+/=]{1,18}\s*$/;
 /** OpenSSL describes a block with these lines before it, and with the indented lines that follow them. */
 const DESCRIPTION = /^(?:Bag Attributes|Key Attributes|Certificate:|subject=|issuer=).*(?:\r?\n[ \t].*)*/gm;
+const COSIGN_KEY = /^ENCRYPTED (COSIGN|SIGSTORE) PRIVATE KEY$/;
+
+const cosignKey = (): KeyferryError =>
+  unreadable(
+    "has a key in cosign's own format, which keyferry does not read",
+    'If the key was imported into cosign, use the PEM file from which it came. Otherwise generate a new key on the new device, and give its public key to the verifiers.',
+  );
+
 const PLAIN_KEY = /^(RSA |EC |DSA )?PRIVATE KEY$/;
 const ANY_BLOCK = RegExp(`-----BEGIN ${PEM_LABEL}-----.*?-----END ${PEM_LABEL}-----`, 's');
 const BLOCK_END = RegExp(`-----END ${PEM_LABEL}-----`, 'g');
@@ -67,6 +78,7 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
     } else if (PLAIN_KEY.test(label) && pem.includes('DEK-Info:'))
       encrypted.push({ alias, open: (password) => openTraditional(pem, password) });
     else if (PLAIN_KEY.test(label)) entries.push({ alias, isEncrypted: false, material: privateKeyFrom(pem, alias) });
+    else if (COSIGN_KEY.test(label)) throw cosignKey();
     else if (/PRIVATE|SECRET/i.test(label)) throw unsupported(`a block of the type ${label}`);
     else if (label.endsWith('CERTIFICATE')) certificates.push({ alias, certificate: new X509Certificate(pem) });
     else if (label === 'PKCS7') {

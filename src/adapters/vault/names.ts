@@ -28,7 +28,8 @@ function labelOf(name: string): string {
 
 /** Returns null if a key with this label can be stored and found again. */
 export function whyUnnamable(label: string): string | null {
-  if (label === '') return 'it has no label, and a key in Vault needs a name';
+  if (label === '')
+    return 'it has no label, and a key in Vault needs a name; give it one with the column new-label in a list of keys';
   if (LATER_VERSION.test(label))
     return 'its label names a version of a key; to keep the versions together, use the playbook vault-to-vault';
   const isKept = !TEMPORARY.test(label) && labelOf(nameOf(label)) === label;

@@ -60,8 +60,8 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   );
   if (lines.length > 0) await resultLines(screen, ['', ...lines, '']);
   const shown = items ? rows : rows.slice(0, SHOWN);
-  const cells = shown.map(({ label, id, kind, reason, decision }) => [
-    label,
+  const cells = shown.map(({ label, name, id, kind, reason, decision }) => [
+    name ?? label,
     id || '-',
     kind,
     decision === null ? reason : `left behind by ${decision.by}: ${decision.reason}`,
@@ -93,7 +93,8 @@ async function showAdvice(screen: Screen, { groups, lostUses }: CheckReport, isO
 async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void> {
   const { styles, width } = screen;
   const { label, id, kind, mayGo, decision, needs } = object;
-  const name = `${label} (${id === '' ? kind : `${kind}, id ${id}`})`.trim();
+  const shown = object.name ?? label;
+  const name = `${shown} (${id === '' || shown === `id ${id}` ? kind : `${kind}, id ${id}`})`.trim();
   const fate = mayGo ? 'can go' : 'is still needed';
   const heading =
     decision === null ? `${name} ${fate}.` : `${name} is left behind by ${decision.by}: ${decision.reason}`;

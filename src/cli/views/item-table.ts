@@ -1,5 +1,5 @@
 /** Table columns and cells that the views of plans, keys and runs share. */
-import { type KeyRecord, shownLabel } from '../../keys/key-record.ts';
+import { type KeyRecord, shownLabel, shownName } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Cell, Column, Paint } from '../terminal/table.ts';
@@ -10,8 +10,8 @@ export const REASON_COLUMN: Column = { title: 'WHY', wraps: true };
 export const paintedCell = (text: string, paint: Paint): Cell => ({ text, paint });
 
 /** Control characters become escapes such as `\x07`. */
-export const labelOfKey = (key: Pick<KeyRecord, 'label' | 'labelIsHex'>): string =>
-  key.labelIsHex ? escapeControls(shownLabel(key)) : key.label;
+export const labelOfKey = (key: KeyRecord): string =>
+  key.labelIsHex ? escapeControls(shownLabel(key)) : key.label || shownName(key);
 
 export const labelOfItem = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
   source.kind === 'key' ? labelOfKey(source.record) : label;

@@ -1,6 +1,7 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
 import { count, quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { amountOf, willExpose } from '../../migration/planned-stages.ts';
 import { lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
@@ -199,7 +200,7 @@ export async function showMigrationResult(
   isPlanShown: boolean,
 ): Promise<void> {
   const { styles } = screen;
-  const { check, state, runs, requests = [], unlisted, cutOverKeys = 0 } = result;
+  const { check, state, runs, requests = [], publicKeyFiles = [], unlisted, cutOverKeys = 0 } = result;
   const isIdle = runs.length + cutOverKeys === 0 && state === 'done' && unlisted === undefined;
   const cutOver = `${styles.green('Recorded:')} your applications no longer use ${quantity(cutOverKeys, 'replaced key')}.`;
   const lines = [
@@ -207,6 +208,7 @@ export async function showMigrationResult(
     ...(isIdle ? ['There is nothing to do.'] : []),
     ...(cutOverKeys === 0 ? [] : [cutOver]),
     ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
+    ...publicKeyLines(publicKeyFiles),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
@@ -214,4 +216,9 @@ export async function showMigrationResult(
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));
   await showWorkForPeople(screen, result, result.waitingFor.length > 0);
+}
+
+function publicKeyLines(paths: readonly string[]): readonly string[] {
+  if (paths.length === 0) return [];
+  return [`Public ${paths.length === 1 ? 'key' : 'keys'} written: ${escapeControls(firstNames(paths, 3))}`];
 }

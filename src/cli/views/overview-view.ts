@@ -121,9 +121,9 @@ async function showConcern(
 
 async function showItems(screen: Screen, overview: Overview): Promise<void> {
   const { styles, width } = screen;
-  const rows = [...placeRows(overview)].map(({ label, kind, place, words, run }) => {
+  const rows = [...placeRows(overview)].map(({ name, kind, place, words, run }) => {
     const paint: Paint = styles[LOOKS[place][1]];
-    return [label, kind, paintedCell(words, paint), run ?? '-'];
+    return [name, kind, paintedCell(words, paint), run ?? '-'];
   });
   const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
   await resultLines(screen, tableLines(rows, { columns, styles, width }));

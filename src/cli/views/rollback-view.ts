@@ -112,7 +112,8 @@ async function showText(
   const leaving: (readonly Cell[])[] = [];
   for await (const item of items) {
     tally.add(item);
-    const { label, objects, stays, overridden } = item;
+    const { objects, stays, overridden } = item;
+    const label = item.name ?? item.label;
     const { undone, before } = item.isScheduled ? SCHEDULED : KINDS[kind];
     const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
     const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;

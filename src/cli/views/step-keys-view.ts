@@ -7,8 +7,8 @@ const COLUMNS = [{ title: 'LABEL' }, { title: 'ID' }, { title: 'TYPE' }, { title
 
 /** No cell is cut, because the operator must be able to recognise each key before it is destroyed. */
 export function showStepKeys(screen: Screen, keys: NonNullable<StageDocument['keys']>, will: string): Promise<void> {
-  const rows = keys.map(({ label, id, type, action, reason }) => [
-    label,
+  const rows = keys.map(({ label, name, id, type, action, reason }) => [
+    name ?? label,
     id === '' ? '-' : id,
     type,
     action === 'move' ? `will ${will}` : `no change: ${reason}`,

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
-import { shownLabel } from '../../keys/key-record.ts';
+import { shownLabel, shownName } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from '../../migration/survey/survey.ts';
@@ -94,7 +94,7 @@ async function* summaryLines(result: SurveyResult, screen: Screen): AsyncIterabl
   for (const route of ROUTES) {
     const groups = groupsOf(keys, route);
     const reasons = groups.slice(0, SHOWN_REASONS).map(([reason, group]) => {
-      const labels = group.map(({ record }) => shownLabel(record) || record.id).sort(collator.compare);
+      const labels = group.map(({ record }) => shownLabel(record) || shownName(record)).sort(collator.compare);
       return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${firstNames(labels, SHOWN_LABELS)})`;
     });
     const total = groups.reduce((sum, [, group]) => sum + group.length, 0);

@@ -164,8 +164,8 @@ function resultWord({ verification, error }: Pick<VerifiedItem, 'verification' |
 
 async function showFailures(screen: Screen, first: readonly Failure[], total: number): Promise<void> {
   const { styles, width } = screen;
-  const rows = first.map(({ label, verification, error, run }) => [
-    label,
+  const rows = first.map(({ label, name, verification, error, run }) => [
+    name ?? label,
     paintedCell(resultWord({ verification, error }), styles.red),
     ...(run === undefined ? [] : [run]),
     error?.message ?? '',

@@ -23,7 +23,8 @@ export const certificateOutputs = (data: Certificates): Outputs => ({
 /** For the preview of export-certificates. Later steps are previewed with the certificates. */
 export function certificateFindings(data: Certificates): readonly Finding[] {
   const { certificates, issuers = [] } = data;
-  if (certificates.length === 0) return [];
+  // A condition of a later step may ask whether there is a certificate.
+  if (certificates.length === 0) return [{ ...note(''), outputs: { pem: '' } }];
   const also = issuers.length === 0 ? '' : `, and ${certificatesInWords(issuers)} of its issuers`;
   return [{ ...note(`has ${certificatesInWords(certificates)}${also}`), outputs: certificateOutputs(data) }];
 }

@@ -21,6 +21,7 @@ import {
   GENERATE_SUCCESSOR_PAIR,
   REQUEST_CERTIFICATE,
   STORE_CERTIFICATE,
+  WRITE_PUBLIC_KEY,
 } from './successor-contract.ts';
 
 const SPKI_SHA256 = permanent('string', 'SHA-256 of the public key (SPKI), hex');
@@ -209,6 +210,7 @@ const POINT_ALIAS = {
 /** A device may lack these actions of its contract. Their steps then take the other action, or are left out. */
 export const OPTIONAL_ACTIONS: ReadonlyMap<string, string | null> = new Map([
   [POINT_ALIAS.name, null],
+  [WRITE_PUBLIC_KEY.name, null],
   [WRAP_SECRET_KEY.name, WRAP_KEY.name],
 ]);
 
@@ -255,6 +257,7 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
     }),
     POINT_ALIAS,
     REQUEST_CERTIFICATE,
+    WRITE_PUBLIC_KEY,
     STORE_CERTIFICATE,
   ]),
   'kek-holder': contract(

@@ -94,10 +94,34 @@ export const REQUEST_CERTIFICATE = {
     }),
     label: optional({
       kind: 'string',
-      description: 'The text that replaces {label} in subject and names. By default, it is the label of the key',
+      description:
+        'The text that replaces {label} in subject and names. By default, it is the label of the key, or its id if it has none',
     }),
   }),
   outputs: { request: permanent('string', 'The path of the CSR') },
+} as const;
+
+/**
+ * Returns the names under which the CSR of a key without a label may lie already. Earlier releases wrote `.csr` and
+ * `-ID.csr`, and the name has the id as long as the key has no certificate with a label.
+ */
+export const otherRequestNames = (ids: readonly string[]): readonly string[] => [
+  '.csr',
+  ...ids.flatMap((id) => [`-${id}.csr`, `id-${id}.csr`]),
+];
+
+export const WRITE_PUBLIC_KEY = {
+  name: 'write-public-key',
+  followsNewName: true,
+  summary: 'Write the public key of a key pair to a file',
+  // As with a CSR, the file is a lasting result of the run, so the journal says where it is.
+  effect: 'change',
+  unique: ['path'],
+  input: object({
+    key: key('The private key of the pair'),
+    path: required(path('The file to write, in PEM. An existing file stays as it is')),
+  }),
+  outputs: { public_key_file: permanent('string', 'The path of the public key') },
 } as const;
 
 export const STORE_CERTIFICATE = {

@@ -1,4 +1,5 @@
 /** The actions with which a KeyStore generates successors, signs their CSRs, and takes their certificates. */
+
 import type { SignatureHash } from '../../formats/certificates/x509-parts.ts';
 import { keyDifference } from '../../keys/differences.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
@@ -23,6 +24,7 @@ import {
   successorNote,
 } from '../kit/successors/kinds.ts';
 import { requestCertificateBy } from '../kit/successors/request-certificate.ts';
+import { writePublicKeyBy } from '../kit/successors/write-public-key.ts';
 import { privateKeyWith } from './arrivals.ts';
 import { unusableStateOf } from './key-states.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
@@ -188,6 +190,7 @@ export function generatorActions<Store extends KeyStore>(
         return { ...key, spki, isCertified, sign: (data, hash) => generator.sign(open.store, key, data, hash) };
       },
     }),
+    writePublicKeyBy<Open>(async (open, ref) => await open.store.publicKey(await open.locate(ref))),
     storeNoCertificate<Open>(privateKeyWith),
   ];
 }

@@ -7,7 +7,7 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type Locator, locatorName, readable, shownLabel } from '../../keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorName, readable, shownName } from '../../keys/key-record.ts';
 import { refOn, saltBytes } from '../../proof/material.ts';
 import type { Ledger } from '../ledger.ts';
 
@@ -87,7 +87,7 @@ function recordedWarnings(key: Locator, ledger: Ledger): readonly string[] {
   for (const entry of serials.size === 0 ? [] : ledger.keys()) {
     const packed = entry.packings.filter(({ state }) => state === 'holds').map(({ locator }) => locator);
     for (const locator of [entry.locator, ...packed].filter(({ serial }) => serials.has(serial)))
-      if (ledger.find({ locator })?.arrival === undefined) missing.add(entry.label);
+      if (ledger.find({ locator })?.arrival === undefined) missing.add(shownName(entry));
   }
   const many = `${missing.size} ${missing.size === 1 ? 'key' : 'keys'}`;
   return missing.size === 0
@@ -140,7 +140,7 @@ async function arrivalWarnings(folder: BoundDevice, holder: BoundDevice): Promis
     return { key, arrival: arrival === 'same' || (await hasName(key)) ? arrival : 'missing' };
   });
   for await (const { key, arrival } of compared)
-    if (arrival !== 'same') (arrival === 'missing' ? missing : uncompared).push(shownLabel(key));
+    if (arrival !== 'same') (arrival === 'missing' ? missing : uncompared).push(shownName(key));
   const of = ({ length }: readonly string[]): string =>
     `${length} ${length === 1 ? 'key' : 'keys'} of ${folder.description.label}`;
   const { name } = holder.settings;

@@ -14,7 +14,7 @@ import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
@@ -30,7 +30,6 @@ import type { Ledger } from '../../ledger/ledger.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { nameOfKey } from '../../plan/replaced-signers.ts';
 import { compareLocators } from '../../plan/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
@@ -322,7 +321,7 @@ class Check {
     const result = { finding, reason, lost, unshared, ...(copy && { copy }) };
     if (isBlocked) return file === undefined ? result : { ...result, file };
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
-    if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(nameOfKey(record));
+    if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));
     return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
   }
 

@@ -6,7 +6,7 @@ import { keys } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
-import { type Locator, locatorName } from '../../keys/key-record.ts';
+import { type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { whyNoStatement } from '../../keys/statement.ts';
 import { isCleared } from '../../ledger/gate/findings.ts';
 import { readLeaveList } from '../../ledger/leave-list.ts';
@@ -153,7 +153,7 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
     const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
     if (runsOf([way]).length === 0) continue;
     ways.push(way);
-    labels.push(checkRow(object).label);
+    labels.push(checkRow(object).name ?? checkRow(object).label);
   }
   if (labels.length === 0) return [];
   const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
@@ -167,7 +167,7 @@ function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledg
   const labels: string[] = [];
   for (const object of objects) {
     if (!('key' in object) || object.result.finding !== 'other-key' || isCleared(object.result)) continue;
-    if (object.key.uses.length === 0 && !ledger.find(object.key)?.isSwitchedOff) labels.push(checkRow(object).label);
+    if (object.key.uses.length === 0 && !ledger.find(object.key)?.isSwitchedOff) labels.push(shownName(object.key));
   }
   if (labels.length === 0) return [];
   return [

@@ -3,7 +3,7 @@
 import { count, keys } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { usersIn } from '../../keys/allowed-losses.ts';
-import { labelText, shownLabel } from '../../keys/key-record.ts';
+import { labelText, shownLabel, shownName } from '../../keys/key-record.ts';
 import type { Decision } from '../../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../ledger/gate/findings.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -12,6 +12,8 @@ import { groupBy } from '../../lists-by-key.ts';
 
 export interface CheckRow {
   readonly label: string;
+  /** Only for a key without a label: the name that screens show. */
+  readonly name?: string;
   readonly id: string;
   /** For example `aes-256` or `certificate`. */
   readonly kind: string;
@@ -144,7 +146,7 @@ function changedNotes(objects: readonly CheckRow[]): readonly string[] {
   const changed = objects.filter((row) => row.changed === true);
   const labels = `${changed
     .slice(0, 3)
-    .map(({ label }) => label)
+    .map(({ label, name }) => name ?? label)
     .join(', ')}${changed.length > 3 ? ', …' : ''}`;
   const [has, it] = changed.length === 1 ? ['has', 'it'] : ['have', 'them'];
   const note =
@@ -197,7 +199,14 @@ export function checkRow(object: ListedObject & { readonly result: CheckResult }
   const { label, id } = 'key' in object ? object.key.locator : object.other;
   const text = labelText(label);
   const shown = shownLabel({ label: text ?? label, labelIsHex: text === undefined });
-  if ('key' in object) return { label: shown, id, kind: object.key.kind, ...verdict };
+  if ('key' in object)
+    return {
+      label: shown,
+      ...(shown === '' && { name: shownName(object.key) }),
+      id,
+      kind: object.key.kind,
+      ...verdict,
+    };
   return {
     label: shown || object.other.name,
     id: object.other.kind === 'data' ? '' : id,

@@ -16,11 +16,11 @@ interface Explanation {
 type Heading = Pick<ExplainedNeed, 'need' | 'title'>;
 
 export function explainedObject({ object, answers }: Explanation, lostUses: LostUses | undefined): ExplainedObject {
-  const { label, id, kind, finding, reason, mayGo, decision } = checkRow(object);
+  const { label, name, id, kind, finding, reason, mayGo, decision } = checkRow(object);
   const consent = object.result.lost === undefined ? undefined : lostUses?.text;
   const needs = answers === undefined ? [contentNeed(object.result)] : needsOfKey(answers, consent);
   const decided = decision && { by: decision.by, reason: decision.reason };
-  return { label, id, kind, finding, reason, mayGo, decision: decided, needs };
+  return { label, ...(name !== undefined && { name }), id, kind, finding, reason, mayGo, decision: decided, needs };
 }
 
 function contentNeed({ finding, reason }: CheckResult): ExplainedNeed {

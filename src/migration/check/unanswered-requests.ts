@@ -2,15 +2,16 @@
  * Names the signing keys whose successors have no certificate. An old key without a certificate can go without one, but
  * people who have sent its CSR to a CA must not take "can go" for the answer.
  */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
+import { shownName } from '../../keys/key-record.ts';
 import type { KeyEntry } from '../../ledger/entry.ts';
 import { CertificateFolder } from '../../ledger/gate/certificate-folder.ts';
 import { DeviceIndex } from '../../ledger/gate/device-index.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
-import { labelOf } from '../../standing/open-objects.ts';
 
 /** `keys` are replaced keys that can go, and for whose successors a run has written CSRs. */
 export async function unansweredRequests(
@@ -30,7 +31,7 @@ export async function unansweredRequests(
     return true;
   };
   const answers = await inParallel(keys, keysAtOnce(others), lacksCertificate);
-  const labels = keys.filter((_, at) => answers[at]).map(({ locator }) => labelOf(locator));
+  const labels = keys.filter((_, at) => answers[at]).map(shownName);
   if (labels.length === 0) return [];
   const which = `${quantity(labels.length, 'replaced key')} (${firstNames(labels, 3)})`;
   return [

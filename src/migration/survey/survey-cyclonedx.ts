@@ -107,7 +107,7 @@ function keyComponent({ record, route, concerns }: SurveyedKey, ref: string, alg
     size: record.bits || undefined,
     algorithmRef,
   };
-  const name = shownLabel(record) || record.id || 'key without a name';
+  const name = shownLabel(record) || record.certificateLabel || record.id || 'key without a name';
   const usage = [...usesIn(record.attributes), ...(hasUnknownUses(record) ? ['unknown'] : [])];
   const facts = { usage, exportable: String(record.exportable), route, concern: concerns };
   return {

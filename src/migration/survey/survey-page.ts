@@ -5,7 +5,7 @@
 
 import type { DeviceDescription } from '../../device/adapter.ts';
 import { keys as inWords } from '../../encoding/quantities.ts';
-import { keyKind, shownLabel } from '../../keys/key-record.ts';
+import { keyKind, shownLabel, shownName } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { simulatedNote } from '../../report/html.ts';
 import { keyList, type ListedKey } from '../../report/key-list.ts';
@@ -28,7 +28,13 @@ const COLUMNS = ['Label', 'Type', 'Route', 'Id', 'Why'];
 
 const rowOf = ({ record, route, reason, concerns }: SurveyedKey): KeyRow => ({
   style: STYLES[route],
-  cells: [shownLabel(record), keyKind(record), SURVEY_ROUTES[route], record.id, [reason, ...concerns].join('; ')],
+  cells: [
+    shownLabel(record) || shownName(record),
+    keyKind(record),
+    SURVEY_ROUTES[route],
+    record.id,
+    [reason, ...concerns].join('; '),
+  ],
 });
 
 function listed(key: SurveyedKey): ListedKey {

@@ -4,12 +4,11 @@ import { basename } from 'node:path';
 import { quantity } from '../../encoding/quantities.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type KeyRecord, shownLabel } from '../../keys/key-record.ts';
+import { type KeyRecord, shownLabel, shownName } from '../../keys/key-record.ts';
 import { countsAsKey } from '../../keys/key-total.ts';
 import { readLeaveList } from '../../ledger/leave-list.ts';
 import { rowFinder } from '../../plan/listed-keys.ts';
 import { readKeyList } from '../../plan/read-key-list.ts';
-import { nameOfKey } from '../../plan/replaced-signers.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../../session/caller.ts';
@@ -46,7 +45,7 @@ async function unlistedKeys(device: string, keys: readonly KeyRecord[], file?: s
   if (migration?.from !== device || migration.keys === undefined) return [];
   const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }));
   const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(nameOfKey);
+  const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(shownName);
   if (names.length === 0) return [];
   return [
     `${basename(migration.keys)} leaves out ${quantity(names.length, 'key')}: ${namesAndMore(names.sort(), NAMED)}. A key stays on ${device} until it has a row in that list.`,

@@ -11,7 +11,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
 import type { Mark, Witness } from '../../ledger/entry.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
 import { weaknessOf } from '../../ledger/gate/weakness.ts';
@@ -21,7 +21,7 @@ import { type ArrivedCopy, copiesOnTarget } from '../../plan/compare-inventory.t
 import { keyRefOf } from '../../plan/sources.ts';
 import { readReason, storedReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { itemName, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
 import { hasOtherMaterial, onCode, saltBytes } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
@@ -35,6 +35,8 @@ import { repeatedArrivals } from './repeated-keys.ts';
 export interface VerifiedItem {
   readonly key: string;
   readonly label: string;
+  /** Only for a key without a label: the name that screens show. */
+  readonly name?: string;
   readonly verification: Verification | null;
   readonly error: KeyferryError | null;
   /** Set for a successor. Its material is new, so there is nothing to compare. `error` says if it is missing. */
@@ -43,7 +45,7 @@ export interface VerifiedItem {
   readonly isByRecord?: true;
 }
 
-type Result = Omit<VerifiedItem, 'key' | 'label'>;
+type Result = Omit<VerifiedItem, 'key' | 'label' | 'name'>;
 
 type VerifyOptions = Pick<RunBasis, 'journal' | 'playbook' | 'devices' | 'moved'> & {
   /** What earlier runs have done. Default: nothing. */
@@ -130,6 +132,7 @@ async function verifyStored(
   return {
     key,
     label,
+    ...(label === '' && { name: itemName(stored.item) }),
     ...(await (copy === undefined ? verifyItem(run, stored) : verifyEarlierCopy(run, stored, copy))),
   };
 }
@@ -194,10 +197,10 @@ async function earlierCopies(
 }
 
 async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: EarlierCopy): Promise<Result> {
-  const { label, source } = stored.item;
+  const { source } = stored.item;
   if (copy === null) {
     const versions = hasMovedVersions(run) ? ' with all versions of its source' : '';
-    const message = `"${label}" was on the target before the run, but no longer exists there${versions}`;
+    const message = `"${itemName(stored.item)}" was on the target before the run, but no longer exists there${versions}`;
     return { verification: null, error: new KeyferryError('key-not-found', message) };
   }
   if (copy.key !== null)
@@ -280,7 +283,7 @@ type Target = Pick<KeyRef, 'device' | 'locator'>;
 
 async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }: Target): Promise<Result> {
   const target = { kind: 'key', device, locator } as const;
-  const { source, label } = stored.item;
+  const { source } = stored.item;
   const planned = source.kind === 'key' ? source.record : null;
   const isReplaced = (stored.target as { readonly isReplaced?: boolean }).isReplaced === true;
   const comparing =
@@ -296,7 +299,7 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
     return await (await import('./verify-versions.ts')).verifyVersions(run, planned, target, compared);
   if (weakness === null) return compared;
   const { name } = boundDevice(run.devices, device).settings;
-  const message = `${isReplaced ? 'the successor of ' : ''}"${label}" on ${name} ${weakness}`;
+  const message = `${isReplaced ? 'the successor of ' : ''}"${itemName(stored.item)}" on ${name} ${weakness}`;
   const hint = 'Correct this on the device, then verify again.';
   return { ...compared, error: new KeyferryError('attribute-mismatch', `${message}. ${hint}`, { hint }) };
 }
@@ -331,10 +334,10 @@ async function compareMaterial(
   if (!isSame && from !== undefined && (await hasOtherMaterial(from, planned, run.plan.salt)))
     return failure(
       'key-stale',
-      `the source key "${planned.label}" on ${from.settings.name} has other material now than at the time of the run`,
+      `the source key "${shownName(planned)}" on ${from.settings.name} has other material now than at the time of the run`,
     );
   if (verification?.result === 'different')
-    return failure('verification-failed', `"${planned.label}" on ${target.device} does not match its source`);
+    return failure('verification-failed', `"${shownName(planned)}" on ${target.device} does not match its source`);
   const result = await byRecords(run, target, recorded, isReplaced ? undefined : entry?.compared);
   return isReplaced ? { verification: null, error: result.error, isReplaced } : result;
 }

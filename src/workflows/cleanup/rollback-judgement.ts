@@ -13,7 +13,7 @@ import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/k
 import { isTemplateKnown, namedSteps, previewArguments } from '../../plan/preview-arguments.ts';
 import { isKept } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { prove } from '../../proof/prove.ts';
@@ -47,6 +47,8 @@ export interface RollbackItem {
   readonly index: number | null;
   readonly key: string;
   readonly label: string;
+  /** Only for a key without a label: the name that screens show. */
+  readonly name?: string | undefined;
   /** In the order in which they are deleted. Empty: somebody has deleted them already. */
   readonly objects: readonly RollbackObject[];
   /** Why the objects stay, or null if they are deleted. */
@@ -141,6 +143,7 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
     .toReversed()
     .flatMap(({ step, outputs }) => objectsOf(step, run.moved?.valuesToday(outputs) ?? outputs));
   const { index, key, label } = item;
+  const shown = label === '' && { name: itemName(item) };
   const more = overridden === null || stays !== null ? {} : { overridden };
   const isScheduled = created.some(
     ({ step: { target, spec } }) =>
@@ -148,7 +151,7 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
       Object.values(spec.outputs).some(({ type }) => type === 'key'),
   );
   return {
-    item: { index, key, label, objects, stays, ...more, ...(isScheduled && { isScheduled }) },
+    item: { index, key, label, ...shown, objects, stays, ...more, ...(isScheduled && { isScheduled }) },
     context: newContext(),
     creations,
   };

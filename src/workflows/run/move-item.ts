@@ -4,7 +4,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
 import { deletesSource } from '../../plan/routes.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -100,13 +100,13 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
   const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
   const end = earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
   if (end === 'arrived') {
-    run.observer.notice(`${item.label} had arrived before the edit, so the run finishes it, although ${why}`);
+    run.observer.notice(`${itemName(item)} had arrived before the edit, so the run finishes it, although ${why}`);
     await run.journal.flush();
     return null;
   }
   const state = end === 'undone' ? 'skipped' : 'needs-attention';
   const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
-  run.observer.notice(`${item.label} stays: ${reason}`);
+  run.observer.notice(`${itemName(item)} stays: ${reason}`);
   await run.journal.append({
     kind: 'item',
     item: item.index,
@@ -149,7 +149,7 @@ async function recordEnd(
   // The cause may be this machine. So the owner of the run tries again, and records how that ended. A copy that differs
   // from its key is always recorded.
   if (run.isHelper && state === 'failed' && error?.exitCode !== 5) {
-    run.observer.notice(`${item.label} is left to the owner of the run: ${reason ?? state}`);
+    run.observer.notice(`${itemName(item)} is left to the owner of the run: ${reason ?? state}`);
     return { state: 'pending', error };
   }
   const kcv = item.source.kind === 'key' && verification?.result === 'same' ? item.source.record.kcv : null;

@@ -2,7 +2,7 @@
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../../keys/key-record.ts';
 import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
@@ -50,7 +50,7 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   const fingerprint = await withRetry(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
   const isRetired = fingerprint === null && run.playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
   if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
-    const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;
+    const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
     throw new KeyferryError('key-stale', message, { device: settings.name });
   }
   return { ref, fingerprint };

@@ -7,7 +7,7 @@ import type { ActionCall, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM, type Entry } from '../../journal/entry.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { Gate } from '../../ledger/gate/gate.ts';
 import type { FreshArrival } from '../../ledger/gate/other-ways.ts';
@@ -61,7 +61,7 @@ export async function passGate(
   const item = planned?.source.kind === 'key' ? planned.source.record : null;
   if (loss === null) {
     if (planned?.source.kind !== 'key') return {};
-    const { label } = planned.source.record;
+    const label = shownName(planned.source.record);
     const stale = await whyNotGenerated(run, step, planned.source, args);
     if (stale !== null) throw new KeyferryError('key-stale', `${label}: ${stale}. Nothing was changed.`);
     const reason = await run.gate.whyNoNewSuccessor(planned.source.record);
@@ -90,7 +90,7 @@ export async function passGate(
     if (isRetiring && verdict.isBlocked && isAboutLists(verdict)) return { withdrawn: verdict.reason };
     if (isItem && loss === 'key' && hasOtherTrust(planned, verdict))
       return { withdrawn: 'its statement about trust has changed since this run was planned' };
-    passage = { ...passage, ...(verdict.isBlocked ? refuse(record.label, verdict.reason) : {}) };
+    passage = { ...passage, ...(verdict.isBlocked ? refuse(shownName(record), verdict.reason) : {}) };
     if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
   return passage;
@@ -129,7 +129,7 @@ export async function passNamesake(
   const { kind, reason } = finding
     ? await judgeNamesake({ old, holder, finding, namedSuccessor: namedSuccessorIn(planned.source), ...asking })
     : { kind: 'block', reason: findings[0]?.reason ?? 'the key with the name of its successor has changed' };
-  if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${old.label}: ${reason}`);
+  if (kind === 'block' || kind === 'skip') throw new KeyferryError('key-stale', `${shownName(old)}: ${reason}`);
 }
 
 /** The approvers have read the statement of the plan. Plans of earlier releases have none. */
@@ -169,7 +169,7 @@ async function readNow(run: GatedRun, step: Step, key: KeyRef): Promise<KeyRecor
   const fingerprint = await device.fingerprint({ key, salt: run.salt, methods });
   const record = await device.read(key);
   if (planned !== null && fingerprint !== null && !sameFingerprint(planned, fingerprint)) {
-    const message = `the key "${record.label}" on ${settings.name} has different key material than when the plan was made`;
+    const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
     throw new KeyferryError('key-stale', message, { device: settings.name });
   }
   return { ...record, locator: { ...record.locator, fingerprint } };

@@ -4,6 +4,7 @@ import type { ActionResult, Reconciliation } from '../../device/adapter.ts';
 import { beforeDoubt } from '../../errors/doubt.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
+import { shownName } from '../../keys/key-record.ts';
 import { isKept } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
@@ -156,7 +157,7 @@ async function askDevice(
 }
 
 function waitNotice(step: Step, { source }: SequenceContext, device: string, waitMs: number): string {
-  const who = source?.ref.record === undefined ? `step ${step.id}` : `"${source.ref.record.label}"`;
+  const who = source?.ref.record === undefined ? `step ${step.id}` : `"${shownName(source.ref.record)}"`;
   const minutes = Math.max(1, Math.ceil(waitMs / 60_000));
   return (
     `${who} waits for up to ${minutes} ${minutes === 1 ? 'minute' : 'minutes'}: ${device} did not answer ${step.action}, and may show the result ` +

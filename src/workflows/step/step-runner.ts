@@ -13,6 +13,7 @@ import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/preview-arguments.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
+import { itemName } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { RateLimiter } from '../calls/quotas.ts';
@@ -153,7 +154,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
       const passage = await passGate(run, step, context, args);
       if (!('withdrawn' in passage)) return await changeDevice(run, step, context, { args, passage });
       context.explain(passage.withdrawn);
-      run.observer.notice(`${context.planned?.label} stays: ${passage.withdrawn}`);
+      run.observer.notice(`${context.planned && itemName(context.planned)} stays: ${passage.withdrawn}`);
       return 'step.skip';
     }
     const reading = bound.device.perform({ action: step.action, args, salt: run.salt });

@@ -10,6 +10,7 @@ import type { KmsConnection } from '../connection.ts';
 import { findKey } from '../data-keys.ts';
 import { requestCertificate, storeCertificate } from '../successors/certificates.ts';
 import { generateSuccessor, generateSuccessorPair } from '../successors/generate-successor.ts';
+import { writePublicKey } from '../successors/write-public-key.ts';
 import { checkEnvelopeUse } from './check-envelope-use.ts';
 import { checkUsable } from './check-usable.ts';
 import { confirmClearMaterial, confirmMaterial } from './confirm-material.ts';
@@ -73,6 +74,7 @@ export const KMS_ACTIONS = tableOf<KmsConnection>([
   generateSuccessor,
   generateSuccessorPair,
   requestCertificate,
+  writePublicKey,
   storeCertificate,
   ...sourceCompanions<KmsConnection>(),
 ]);

@@ -2,6 +2,7 @@
  * The entry to the jobs of PKCS#11 devices: everything that a move of keys does not need. The core reaches this folder
  * only through ../load-jobs.ts.
  */
+
 import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import {
   deleteCertificates,
@@ -43,6 +44,7 @@ import { generateSuccessor } from './successors/generate-successor.ts';
 import { generateSuccessorPair } from './successors/generate-successor-pair.ts';
 import { requestCertificate } from './successors/request-certificate.ts';
 import { storeCertificate } from './successors/store-certificate.ts';
+import { writePublicKey } from './successors/write-public-key.ts';
 
 export { cryptPiece } from '../../../device/kit/file-pieces.ts';
 export { describeKek, openDataKey, sealDataKey } from './data/clear-data-keys.ts';
@@ -74,6 +76,7 @@ export const PKCS11_ACTIONS = tableOf<Token>([
   importObject,
   deleteObject,
   requestCertificate,
+  writePublicKey,
   storeCertificate,
   setAttribute,
   shareKey,

@@ -8,6 +8,7 @@ import type { StoredCertificate } from '../../../device/abilities.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';
+import { labelText } from '../../../keys/key-record.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import { boolAttribute, bytesOf, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
@@ -54,6 +55,25 @@ export const allCertificates = (
   token: Token,
   isRecentEnough = false,
 ): Promise<ReadonlyMap<string, readonly Certificate[]>> => listOn(token).all(isRecentEnough ? MAX_AGE_MS : 0);
+
+/** For each list of certificates: the ids of the certificates that have a label (hex). */
+const IDS_BY_LABEL = new WeakMap<object, ReadonlyMap<string, readonly string[]>>();
+
+/** Returns the label of a certificate with this id (hex), if it is text and no certificate with another id has it. */
+export async function certificateLabelOf(token: Token, id: string): Promise<string | undefined> {
+  const byId = await allCertificates(token, true);
+  const idsByLabel = IDS_BY_LABEL.get(byId) ?? idsOfLabels(byId);
+  IDS_BY_LABEL.set(byId, idsByLabel);
+  const labels = (byId.get(id) ?? []).map(({ label = '' }) => label).sort();
+  const own = labels.filter((label) => idsByLabel.get(label)?.every((other) => other === id));
+  return own.map(labelText).find((text) => text !== undefined && text.trim() !== '');
+}
+
+function idsOfLabels(byId: ReadonlyMap<string, readonly Certificate[]>): ReadonlyMap<string, readonly string[]> {
+  const ids = new Map<string, string[]>();
+  for (const [id, certificates] of byId) for (const { label = '' } of certificates) addTo(ids, label, id);
+  return ids;
+}
 
 /** True if the last list of the certificates has this object. */
 export const isListedCertificate = (token: Token, handle: Handle): boolean => listOn(token).has(handle);

@@ -1,10 +1,12 @@
 /** Describes a key for people, plans and playbooks, and says whether it is exportable. */
+
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import { type KeyClass, type KeyRecord, labelText } from '../../../keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, ckrName } from '../module/constants.ts';
 import { privateKeyPolicy } from '../probes/private-key-probe.ts';
 import type { Token } from '../token.ts';
+import { certificateLabelOf } from './certificates.ts';
 import { whyUnmovable } from './key-algorithms.ts';
 import type { KeyFacts } from './key-facts.ts';
 
@@ -51,6 +53,11 @@ function hasTrustedKey(token: Token): Promise<boolean> {
   return isThere;
 }
 
+async function borrowedLabel(token: Token, facts: KeyFacts): Promise<string | undefined> {
+  if (facts.class !== 'private' || facts.label !== '' || facts.id === '') return undefined;
+  return await certificateLabelOf(token, facts.id);
+}
+
 export async function recordOf(
   token: Token,
   facts: KeyFacts,
@@ -60,6 +67,7 @@ export async function recordOf(
   const text = labelText(facts.label);
   const isTied = facts.attributes.wrapWithTrusted === true;
   const reason = await whyStaying(token, facts, isTied && (await hasTrustedKey(token)));
+  const certificateLabel = await borrowedLabel(token, facts);
   return {
     locator: {
       ...token.ref(facts, fingerprint).locator,
@@ -68,6 +76,7 @@ export async function recordOf(
     handle: facts.handle.toString(),
     label: text ?? facts.label,
     labelIsHex: text === undefined,
+    ...(certificateLabel === undefined ? {} : { certificateLabel }),
     id: facts.id,
     class: facts.class,
     type: facts.type,

@@ -181,6 +181,10 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
           `Take subject, names and uses from the old certificate${textOf(args, 'subject') ? `, or if there is none, the subject ${textOf(args, 'subject')}` : ''}.`,
         'Check it with: openssl req -verify -noout -in FILE',
       ];
+    case 'write-public-key':
+      return [
+        `Write the public key of ${existingKey(keyOf(args, 'key'))} to ${textOf(args, 'path') ?? 'a file'}, in PEM.`,
+      ];
     case 'store-certificate':
       return [
         `See whose certificate ${textOf(args, 'path')} is: openssl x509 -noout -subject -enddate -pubkey -in FILE`,

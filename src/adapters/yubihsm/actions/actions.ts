@@ -10,6 +10,7 @@ import { ownedCertificates } from '../objects/certificates.ts';
 import { keysNamed } from '../objects/data-keys.ts';
 import { requestCertificate, storeCertificate } from '../successors/certificates.ts';
 import { generateSuccessor, generateSuccessorPair } from '../successors/generate-successor.ts';
+import { writePublicKey } from '../successors/write-public-key.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { attest } from './attest.ts';
 import { deleteKey, deleteObject } from './delete-key.ts';
@@ -68,6 +69,7 @@ export const YUBIHSM_ACTIONS = tableOf<YubiHsm>([
   generateSuccessor,
   generateSuccessorPair,
   requestCertificate,
+  writePublicKey,
   storeCertificate,
   ...sourceCompanions<YubiHsm>({ read: ownedCertificates }),
   ...targetCompanions<YubiHsm>(),

@@ -5,7 +5,7 @@
  */
 
 import { createPublicKey, verify } from 'node:crypto';
-import { lstat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
   identityFromText,
@@ -17,13 +17,13 @@ import {
 } from '../../../formats/certificates/certificate-request.ts';
 import { nameIn, newest } from '../../../formats/certificates/certificates.ts';
 import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
-import type { KeyAttributes, KeyRef } from '../../../keys/key-record.ts';
+import { type KeyAttributes, type KeyRef, renamed } from '../../../keys/key-record.ts';
 import type { LastingArgsOf } from '../../../schema/shape.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
-import { nameProblem, removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
+import { nameProblem } from '../../../storage/write-file.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done, note } from '../action.ts';
-import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
+import { otherRequestNames, REQUEST_CERTIFICATE } from '../successor-contract.ts';
+import { isSame, PublicFiles } from './public-file.ts';
 
 type Args = LastingArgsOf<typeof REQUEST_CERTIFICATE.input>;
 
@@ -49,7 +49,7 @@ export interface Signer<Connection> {
 }
 
 const NO_SUBJECT =
-  'the old key has no certificate, so its CSR needs a subject; set the input subject to a name such as "CN={label}, O=Example, C=CH"';
+  'the old key has no certificate, so its CSR needs a subject; set the input subject to a name such as "CN={label}, O=Example, C=CH", or set without_csr to true if the key needs no certificate';
 
 const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
 
@@ -58,7 +58,7 @@ const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spk
  * not exist yet.
  */
 function identityFor(
-  { certificates, subject = '', names = '', label }: Partial<Args>,
+  { certificates, subject = '', names = '', label, like, key: ref }: Partial<Args>,
   key?: SigningKey,
 ): RequestedIdentity {
   const old = certificates === undefined ? undefined : newest(certificates);
@@ -68,37 +68,22 @@ function identityFor(
   return identityFromText({
     subject,
     names,
-    label: (label ?? key?.label) || 'label',
+    label: label || key?.label || like?.newName?.label || (like ?? ref)?.locator.id || 'unnamed',
     attributes: key?.attributes ?? {},
     isRsa,
   });
 }
 
-/**
- * Returns the public key of the CSR in this file, `other` if the file is something else, or null if there is no
- * file.
- */
-async function requestAt(file: string): Promise<Uint8Array | 'other' | null> {
-  try {
-    if (!(await lstat(file)).isFile()) return 'other';
-    return spkiOfRequest(readRegularFile(file).toString('latin1')) ?? 'other';
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return null;
-    throw unwritable(file, error);
-  }
+const REQUESTS = new PublicFiles('CSR', spkiOfRequest);
+
+/** Returns the file that has a CSR of this key already, or undefined. A key must not get a second CSR beside it. */
+async function existingRequest(file: string, spki: Uint8Array, like: KeyRef | undefined): Promise<string | undefined> {
+  const names = like?.locator.label === '' ? otherRequestNames([like.locator.id, renamed(like).locator.id]) : [];
+  // A very long id gives a name that no file can have.
+  const others = names.map((name) => join(dirname(file), name)).filter((path) => nameProblem(path) === null);
+  for (const path of [file, ...others]) if (isSame(await REQUESTS.read(path), spki)) return path;
+  return undefined;
 }
-
-const isSame = (one: Uint8Array | 'other' | null, spki: Uint8Array): boolean =>
-  one instanceof Uint8Array && Buffer.compare(one, spki) === 0;
-
-const unwritable = (file: string, cause: unknown): KeyferryError => {
-  const why = cause instanceof Error ? cause.message : String(cause);
-  return new KeyferryError('file-unreadable', `the CSR cannot be written to ${file}: ${why}`, {
-    cause,
-    scope: 'item',
-  });
-};
 
 const taken = (file: string): string =>
   `${file} already exists, but is not a CSR of this key; move it to another folder`;
@@ -132,18 +117,6 @@ async function signedBy(key: SigningKey, toSign: Uint8Array): Promise<string | n
   return isDer || holds('ieee-p1363') ? signedRequest(toSign, { type, hash, signature, isDer }) : null;
 }
 
-async function write(file: string, request: string): Promise<void> {
-  const unfinished = unfinishedName(file);
-  try {
-    await removeFile(unfinished);
-    // The request is public: people send it to an authority.
-    await writeWholeFile(file, request, { temporary: unfinished, replace: false, mode: 0o644 });
-  } catch (error) {
-    await removeFile(unfinished).catch(() => undefined);
-    throw unwritable(file, error);
-  }
-}
-
 export const requestCertificateBy = <Connection extends ActingConnection>(
   signer: Signer<Connection>,
 ): Action<Connection> =>
@@ -154,9 +127,10 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       if (file === undefined) return [];
       const problem = nameProblem(file);
       if (problem !== null) return [block(problem)];
-      const existing = await requestAt(file);
+      const existing = await REQUESTS.read(file);
       const key = ref && (await signer.keyOf(connection, ref));
-      if (key !== undefined && (isSame(existing, key.spki) || (await key.isCertified?.()))) return [];
+      if (key !== undefined && ((await existingRequest(file, key.spki, like)) || (await key.isCertified?.())))
+        return [];
       if (existing !== null) return [block(taken(file))];
       const refusal = ref === undefined && like !== undefined ? signer.refusal?.(connection, like) : null;
       if (refusal) return [block(refusal)];
@@ -173,26 +147,26 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
     async perform(connection, { args }) {
       const { path: file } = args;
       const key = await signer.keyOf(connection, args.key);
-      if ((await requestAt(file)) === null) {
+      const existing = await existingRequest(file, key.spki, args.like);
+      if (existing !== undefined) return done({ request: existing });
+      if ((await REQUESTS.read(file)) === null) {
         const request = await signedBy(key, requestToSign(identityFor(args, key), key.spki));
         if (request === null)
           throw connection.fail(
             'verification-failed',
             `the signature of the key "${key.label}" does not match its public key.`,
           );
-        await write(file, request);
+        await REQUESTS.write(file, request);
       }
       // Another run may have written to the same temporary file.
-      if (!isSame(await requestAt(file), key.spki))
+      if (!isSame(await REQUESTS.read(file), key.spki))
         throw new KeyferryError('file-unreadable', taken(file), { scope: 'item' });
       return done({ request: file });
     },
     async reconcile(connection, { args }) {
       const { spki } = await signer.keyOf(connection, args.key);
-      // An interrupted call can leave this file even if the request is complete.
-      await removeFile(unfinishedName(args.path)).catch((error) => {
-        throw unwritable(args.path, error);
-      });
-      return isSame(await requestAt(args.path), spki) ? applied(done({ request: args.path })) : ABSENT;
+      await REQUESTS.removeUnfinished(args.path);
+      const request = await existingRequest(args.path, spki, args.like);
+      return request === undefined ? ABSENT : applied(done({ request }));
     },
   });
