@@ -3,11 +3,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
-import { otherRequestNames } from '../device/kit/successor-contract.ts';
 import { canCopyObjects } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName, shownName } from '../keys/key-record.ts';
+import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import { keyFileName } from '../playbook/plain-label.ts';

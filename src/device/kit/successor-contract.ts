@@ -101,15 +101,6 @@ export const REQUEST_CERTIFICATE = {
   outputs: { request: permanent('string', 'The path of the CSR') },
 } as const;
 
-/**
- * Returns the names under which the CSR of a key without a label may lie already. Earlier releases wrote `.csr` and
- * `-ID.csr`, and the name has the id as long as the key has no certificate with a label.
- */
-export const otherRequestNames = (ids: readonly string[]): readonly string[] => [
-  '.csr',
-  ...ids.flatMap((id) => [`-${id}.csr`, `id-${id}.csr`]),
-];
-
 export const WRITE_PUBLIC_KEY = {
   name: 'write-public-key',
   followsNewName: true,

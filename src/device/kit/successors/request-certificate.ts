@@ -18,11 +18,12 @@ import {
 import { nameIn, newest } from '../../../formats/certificates/certificates.ts';
 import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
 import { type KeyAttributes, type KeyRef, renamed } from '../../../keys/key-record.ts';
+import { otherRequestNames } from '../../../keys/request-names.ts';
 import type { LastingArgsOf } from '../../../schema/shape.ts';
 import { nameProblem } from '../../../storage/write-file.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done, note } from '../action.ts';
-import { otherRequestNames, REQUEST_CERTIFICATE } from '../successor-contract.ts';
+import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
 import { isSame, PublicFiles } from './public-file.ts';
 
 type Args = LastingArgsOf<typeof REQUEST_CERTIFICATE.input>;

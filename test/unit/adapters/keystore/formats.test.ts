@@ -166,6 +166,11 @@ describe('a sound file is not called damaged', () => {
     expect([message, hint]).toEqual([expect.stringContaining(`is ${name}`), expect.stringContaining(advice)]);
   });
 
+  it.each(['COSIGN', 'SIGSTORE'])('names the key file of cosign (%s), which OpenSSL cannot convert', async (type) => {
+    const { message, hint } = await refusalOf(pemBlock(`ENCRYPTED ${type} PRIVATE KEY`, Buffer.from('{"kdf":{}}')));
+    expect([message, hint]).toEqual([expect.stringContaining("cosign's own"), expect.stringContaining('a new key')]);
+  });
+
   it('names PVK, with a command that converts it', async () => {
     const pvk = openssl(`rsa -in rsa.pem -outform PVK -provider default -provider legacy -passout pass:${PASSWORD}`);
     const [command] = /openssl .*/.exec((await refusalOf(pvk)).hint ?? '') ?? ['false'];
