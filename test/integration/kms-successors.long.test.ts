@@ -44,7 +44,8 @@ const summaryOf = async (fixture: PlaybookFixture): Promise<readonly string[]> =
 /** OpenSSL must accept each CSR, and it must have the public key of the KMS key with its name. */
 async function expectRequests(fixture: PlaybookFixture, labels: readonly string[]): Promise<void> {
   const cwd = join(fixture.dir, 'requests');
-  expect(readdirSync(cwd).sort()).toEqual(labels.flatMap((label) => [`${label}.csr`, `${label}.pub.pem`]));
+  const requests = readdirSync(cwd).filter((name) => name.endsWith('.csr'));
+  expect(requests.sort()).toEqual(labels.map((label) => `${label}.csr`));
   const kms = await aKmsService({ stateDir: join(fixture.dir, 'state/account'), clock: Date.now });
   for (const label of labels) {
     const shown = execFileSync('sh', ['-c', `openssl req -in ${label}.csr -noout -verify -pubkey 2>&1`], { cwd });
@@ -155,6 +156,7 @@ describe('successors in KMS', () => {
     );
     await replace(fixture, 'replace-signing-keys', ...decrypting);
     await expectRequests(fixture, []);
+    expect(readdirSync(join(fixture.dir, 'requests'))).toEqual(['payments-both.pub.pem']);
     await fixture.json('verify');
     expect(await planOf(fixture, 'replace-signing-keys', ...REQUESTING, '-i', 'usage=SIGN_VERIFY')).toContain(
       'has KeyUsage ENCRYPT_DECRYPT, not SIGN_VERIFY',

@@ -106,4 +106,5 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
-const FILE_IN_THE_WAY = /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not a CSR)/g;
+const FILE_IN_THE_WAY =
+  /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not (?:a CSR|the public key))/g;
