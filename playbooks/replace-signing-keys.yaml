@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Generates successors for non-exportable key pairs, and writes the public key and a certificate signing request (CSR) of each.
-# A successor is a NEW key pair on the other HSM, with the same label, id and usage. Its private key signs the CSR inside the HSM.
+# A successor is a NEW key pair on the other HSM, with the same label and usage. It keeps the id, unless that is a hash of the old
+# public key. Its private key signs the CSR inside the HSM.
 #
 #   keyferry run playbooks/replace-signing-keys.yaml -d playbooks/devices.pkcs11.yaml -i folder=requests
 #

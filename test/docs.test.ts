@@ -179,7 +179,7 @@ describe('the documentation', () => {
   });
 
   test('names the version of the package in the changelog and in each package file', () => {
-    expect(/^## (.*)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(manifest.version);
+    expect(/^## (?!Unreleased)(.*)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(manifest.version);
     const named = PAGES.flatMap((page) => [...read(page).matchAll(/-([\d.]+)\.tgz/g)].map(([, version]) => version));
     const fleet = JSON.parse(read('integrations/temporal/package.json'));
     expect(new Set([...named, fleet.version, fleet.peerDependencies.keyferry])).toEqual(new Set([manifest.version]));

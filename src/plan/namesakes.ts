@@ -120,7 +120,7 @@ function adoptingCommand({ old, playbook, scope, devices }: NamesakeQuestion): s
   );
   const words = ['keyferry', 'run', file?.isShipped === false ? file.path : name, ...roles, ...given].map(quoted);
   const isRenamed = isKeyRef(scope.key?.ref) && scope.key.ref.newName !== undefined;
-  return isRenamed || !('prefix' in inputs)
+  return isRenamed || old.label === '' || !('prefix' in inputs)
     ? `${words.join(' ')} --keys LIST, where LIST has the row of this key`
     : `${words.join(' ')} -i ${quoted(`prefix=${old.label}`)}`;
 }
