@@ -1,6 +1,8 @@
 /** Reads certificates from files, in PEM, DER or PKCS#7, as certificate authorities send them. */
 import { X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { certificateFields } from '../formats/certificates/certificate-fields.ts';
+import { type RequestInfo, readRequestInfo, verifiedRequestInfo } from '../formats/certificates/certificate-request.ts';
 import { type CertificateRole, certificateRole } from '../formats/certificates/certificate-role.ts';
 import { certificatesOfPkcs7 } from '../formats/certificates/pkcs7.ts';
 import { pemFrom, readRegularFile } from '../storage/read-file.ts';
@@ -38,3 +40,22 @@ export function certificatesIn(file: string): X509Certificate[] {
 export const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo) < Date.now();
 
 export const roleOf = ({ raw }: X509Certificate): CertificateRole | undefined => certificateRole(raw);
+
+export const publicKeyIn = ({ raw }: X509Certificate): Uint8Array => certificateFields(raw).publicKey;
+
+/** Sorts the newest valid certificate first. Two that were issued in the same second differ in their end. */
+export const byAge = (a: X509Certificate, b: X509Certificate): number =>
+  Number(hasExpired(a)) - Number(hasExpired(b)) ||
+  Date.parse(b.validFrom) - Date.parse(a.validFrom) ||
+  Date.parse(b.validTo) - Date.parse(a.validTo);
+
+/** Returns the content of a CSR, or null if the file cannot be read, is no CSR, or was edited. */
+export function requestIn(file: string): RequestInfo | null {
+  try {
+    const info = verifiedRequestInfo(readRegularFile(file).toString('latin1'));
+    return info && readRequestInfo(info);
+  } catch {
+    // The caller treats a request that it does not find as unknown.
+    return null;
+  }
+}

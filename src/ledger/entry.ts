@@ -99,6 +99,7 @@ export interface Objection {
   readonly finding: Finding;
   readonly reason: string;
   readonly lost?: readonly string[] | undefined;
+  readonly changed?: readonly string[] | undefined;
   readonly file?: string | undefined;
 }
 
@@ -216,6 +217,8 @@ export class KeyEntry {
   declare certificateLabel: string | undefined;
   /** Set if a run has written a CSR for the successor. */
   declare hasRequest: true | undefined;
+  /** The signed part of that CSR, in base64. Runs record it for keys without a certificate. */
+  declare request: string | undefined;
   /** When the copy expires according to the newest check, in milliseconds since the epoch. */
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */

@@ -162,5 +162,7 @@ function addResult(
   // The ledger itself knows whether a statement is still missing.
   const isWaiting = lacksStatement(reason) || isTrustOpen || finding === 'other-format';
   const isObjecting = !isCleared(result) && !isDoneSince && !isWaiting;
-  entry.objection = isObjecting ? { by, at, finding, reason, lost: result.lost, file } : undefined;
+  entry.objection = isObjecting
+    ? { by, at, finding, reason, lost: result.lost, changed: result.changed, file }
+    : undefined;
 }

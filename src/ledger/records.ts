@@ -65,6 +65,8 @@ export interface CheckResult {
   readonly copy?: Locator;
   /** The uses that its copies lack, by their names in `allow_lost`. */
   readonly lost?: readonly string[] | undefined;
+  /** The differences of a new certificate from its request, by their names in `allow_changed`. */
+  readonly changed?: readonly string[] | undefined;
   /** The copy or successor, if `lost` names users with whom it is not shared. */
   readonly unshared?: Locator | undefined;
   /** The path of a listed file that needs the key. */

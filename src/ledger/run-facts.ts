@@ -127,7 +127,7 @@ class RunFacts {
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
-  readonly #requested = new Set<number | null>();
+  readonly #requested = new Map<number | null, string | undefined>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
   readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
@@ -284,7 +284,8 @@ class RunFacts {
       if (entry.kind === 'intent') this.#generating.add(entry.call.item);
       else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate-request') }))
-      if (entry.kind === 'outcome' && entry.result === 'applied') this.#requested.add(entry.call.item);
+      if (entry.kind === 'outcome' && entry.result === 'applied')
+        this.#requested.set(entry.call.item, (entry.outputs?.content as { readonly der?: string } | undefined)?.der);
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -472,6 +473,8 @@ class RunFacts {
     });
     if (isReplaced && record.versions !== undefined) entry.replacedVersion = record.versions.latest;
     if (isReplaced && this.#requested.has(stored.item.index)) entry.hasRequest = true;
+    const request = this.#requested.get(stored.item.index);
+    if (isReplaced && request !== undefined) entry.request = request;
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
       entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }

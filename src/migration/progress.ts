@@ -3,6 +3,7 @@
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../keys/certificate-changes.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
 import { listedName } from '../plan/listed-keys.ts';
@@ -52,7 +53,9 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const mover = routesBetween(from, to).find(({ isGeneral }) => isGeneral)?.name;
   const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
-  const known = new Set<string>();
+  requireKnownChanges(givenInputs(work));
+  // The migration reads this input itself, and no playbook declares it.
+  const known = new Set<string>(['allow_changed']);
   const stages = (Object.keys(STAGES) as StageName[]).filter((name) => name !== 'escrow' || migration.escrow);
   for (const stage of given.length === 0 && migration.playbooks === undefined ? [] : stages)
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
@@ -86,6 +89,14 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
     .filter((name) => file.devices[name]?.driver === 'simulated');
   const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
   return { ...work, escrowGaps, follow: followRun, from, to, simulated, mover, list, ...written };
+}
+
+function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {
+  const unknown = allowedChanges(inputs).find((name) => sortedChanges([name]).length === 0);
+  if (unknown === undefined) return;
+  throw new KeyferryError('input-invalid', `allow_changed has no difference ${unknown}; nothing was done.`, {
+    hint: `Choose among: ${CHANGE_NAMES.join(', ')}`,
+  });
 }
 
 type WrittenFiles = Readonly<Record<'requests' | 'publicKeyFiles', string[]>>;

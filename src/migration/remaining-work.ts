@@ -9,6 +9,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName, shownName } from '../keys/key-record.ts';
 import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
+import { NO_CERTIFICATE } from '../plan/stage-files.ts';
 import { STAGES } from '../playbook/migration-file.ts';
 import { keyFileName } from '../playbook/plain-label.ts';
 import type { Context } from '../standing/object-needs.ts';
@@ -110,7 +111,9 @@ function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => 
 }
 
 function ignoredFiles({ documents }: PlannedStages): readonly string[] {
-  const [skipped] = documents.find(({ stage }) => stage === 'certificates')?.skipped ?? [];
+  const skipped = documents
+    .find(({ stage }) => stage === 'certificates')
+    ?.skipped.find(({ reason }) => reason === NO_CERTIFICATE);
   return skipped === undefined ? [] : [`These files there are no certificates: ${skipped.examples.join(', ')}.`];
 }
 
@@ -126,7 +129,7 @@ function lostRequests(
   const { requests, from, to } = migration;
   const lost: KeyView[] = [];
   for (const object of objects) {
-    if (!('key' in object) || object.result.finding !== 'uncertified') continue;
+    if (!('key' in object) || object.result.finding !== 'uncertified' || object.result.changed !== undefined) continue;
     const { locator } = object.key;
     const { label = labelText(locator.label) ?? '', id = locator.id } =
       listed?.get(locatorName(locator))?.newName ?? {};

@@ -222,7 +222,7 @@ async function ownKeys(
 }
 
 /** `retire` itself waits for these tasks, because no run of `migrate` can settle them. */
-const OWN_WAITS: readonly TaskKind[] = ['way-back', 'uses', 'trust'];
+const OWN_WAITS: readonly TaskKind[] = ['way-back', 'uses', 'changed-certificates', 'trust'];
 
 function tasksOfNeeded(needed: readonly CheckedKey[], context: Context): readonly Task[] {
   if (needed.length === 0) return [];

@@ -9,6 +9,7 @@ import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/highlights.ts';
 import type { Pin } from '../plan/pinned-items.ts';
+import type { Limits } from '../plan/plan-items.ts';
 import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
@@ -90,10 +91,11 @@ type Fields = Readonly<Record<string, Json>>;
  */
 export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<StagePlaybook> {
   const { migration, options } = work;
-  const playbook = await readPlaybook(
+  const written = await readPlaybook(
     migration.playbooks?.[stage] ?? (await editedCopies(usual, options))[0] ?? usual,
     options,
   );
+  const playbook = stage === 'certificates' ? await withInheritance(work, written) : written;
   const { prepare, each, afterEach } = playbook;
   const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
   if (!isRetiring(stage)) requireKeepsKeys(playbook);
@@ -119,6 +121,16 @@ export async function playbookOf(work: Work, stage: StageName, usual: string = S
   });
   const step = playbook[block][index];
   return { ...approved, approvedStep: step?.approval === null ? step.id : undefined };
+}
+
+/** Gives each certificate the label and chain of the old one, also in a playbook of the operator. */
+function withInheritance(work: Work, playbook: Playbook): Promise<Playbook> {
+  return withSteps(work, playbook, 'each', (step, at) => {
+    const { spec, with: args } = playbook.each[at] ?? {};
+    const storesItem = spec?.role?.kind === 'certify' && args?.path?.kind === 'expression';
+    if (!storesItem || !Object.hasOwn(spec.input.fields, 'like')) return step;
+    return { ...step, with: { like: `\${{ item.like }}`, ...(step.with as Fields) } };
+  });
 }
 
 export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): void {
@@ -158,7 +170,7 @@ export const givenInputs = ({
   ...options.input,
 });
 
-function optionsFor(work: Work, { name, playbook, input, pinned, device = work.migration.to }: Stage) {
+async function optionsFor(work: Work, { name, playbook, input, pinned, device = work.migration.to }: Stage) {
   const { migration, options } = work;
   const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
   // Only the stage `share` takes its keys from the new device.
@@ -179,10 +191,16 @@ function optionsFor(work: Work, { name, playbook, input, pinned, device = work.m
     typedInputs: Object.keys(options.input),
     pin: pinned && withFolder(pinned.pin, input?.folder),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
+    certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
     fingerprint: true,
     // `--expect-digest` applies to the plan of the whole migration, and not to the plan of a stage.
     expectDigest: undefined,
   };
+}
+
+async function judgedCertificates(work: Work): Promise<Limits['certificates']> {
+  const { judgeCertificates } = await import('./judge-certificates.ts');
+  return await judgeCertificates(work, givenInputs(work));
 }
 
 /** The plan may have saved a stand-in for the folder of the CSRs; see `readStage`. All other inputs stay as saved. */
@@ -201,7 +219,7 @@ export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierP
   // A plan must not create the folder for the CSRs. Until that folder exists, the plan checks the folder of the
   // migration instead.
   const folder = dirname(resolve(work.migration.file));
-  const options = optionsFor(work, lacksFolder(stage) ? { ...stage, input: { ...stage.input, folder } } : stage);
+  const options = await optionsFor(work, lacksFolder(stage) ? { ...stage, input: { ...stage.input, folder } } : stage);
   const bind = {
     options,
     concurrency: options.concurrency ?? null,
@@ -228,14 +246,14 @@ export interface StageConsent {
  * Starts a run only if the plan has work and all that it needs. `result` is null otherwise. Without `earlier`, the
  * stage is planned now.
  */
-export function runStage(
+export async function runStage(
   work: Work,
   stage: Stage,
   consent: StageConsent,
   earlier?: EarlierPlan,
 ): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null; readonly signatures?: Task }> {
-  const options = optionsFor(work, stage);
-  return withNewPlan(
+  const options = await optionsFor(work, stage);
+  return await withNewPlan(
     work.caller,
     { playbook: stage.playbook, keyList: stage.keyList, earlier },
     options,

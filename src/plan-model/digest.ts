@@ -58,7 +58,13 @@ export function itemLine(item: PlanItem): string {
             wave: item.source.wave,
             columns: item.source.columns,
           }
-        : { kind: 'file', path: item.source.path, size: item.source.size, row: item.source.row },
+        : {
+            kind: 'file',
+            path: item.source.path,
+            size: item.source.size,
+            row: item.source.row,
+            like: item.source.like,
+          },
   });
 }
 

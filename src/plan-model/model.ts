@@ -68,6 +68,8 @@ export interface PlanItem {
         readonly size: number;
         /** Only for files that a manifest lists. */
         readonly row?: FileRow;
+        /** Only for the certificate of a successor in a migration: the value of `item.like`. */
+        readonly like?: string;
       };
 }
 

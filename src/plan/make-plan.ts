@@ -50,6 +50,7 @@ export interface MakePlanOptions {
   /** Set if the plan may only do what a saved one has promised. */
   readonly pin?: Pin | undefined;
   readonly hold?: Limits['hold'];
+  readonly certificates?: Limits['certificates'];
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** Gets all keys of the source device, also those that the playbook does not select. */

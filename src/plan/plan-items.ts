@@ -36,13 +36,22 @@ export interface Limits {
   readonly pin?: Pin | undefined;
   /** Blocks an item that must wait for an earlier stage. */
   readonly hold?: Pin['objection'] | undefined;
+  /** For the stage that stores certificates, by the paths of their files. */
+  readonly certificates?: ReadonlyMap<string, JudgedCertificate> | undefined;
+}
+
+export interface JudgedCertificate {
+  /** The reason why the certificate must not be stored. */
+  readonly skip?: string;
+  /** The value of `item.like`. */
+  readonly like?: string;
 }
 
 export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
-  { pin, hold }: Limits = {},
+  { pin, hold, certificates }: Limits = {},
   onListed?: () => void,
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
@@ -54,7 +63,7 @@ export async function planItems(
   const { candidates, ...found } =
     over.kind === 'keys'
       ? await keyCandidates(context, over, onFound, { list, pin })
-      : await fileCandidates(context, over, onFound, list);
+      : await fileCandidates(context, over, onFound, list, certificates);
   onListed?.();
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
@@ -187,6 +196,7 @@ async function fileCandidates(
   over: OverFiles,
   onProgress: (count: number) => void,
   list: KeyList | undefined,
+  certificates: Limits['certificates'],
 ): Promise<Candidates> {
   const { source, files } = await itemFiles(over, context.planScope, onProgress);
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
@@ -194,17 +204,21 @@ async function fileCandidates(
   const skipped: (string | undefined)[] = [];
   if (context.migration !== undefined) {
     const whySkipped = reasonsToSkip(context, list);
-    for (const file of files) skipped.push(await whySkipped(file));
+    for (const file of files) skipped.push(certificates?.get(file.path)?.skip ?? (await whySkipped(file)));
   }
   const { judgeByRecord } = await import('./recorded-files.ts');
   const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
     skipped[at] === undefined ? await judgeByRecord(file, source, context) : { skip: skipped[at] },
   );
+  const likeOf = (path: string): JudgedCertificate => {
+    const like = certificates?.get(path)?.like;
+    return like === undefined ? {} : { like };
+  };
   const candidates = (await withNewKeys(files, context)).map(
     ({ path, name, size, row, problem, place }, at): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,
-      source: { kind: 'file', path, size, ...(row === undefined ? {} : { row }) },
+      source: { kind: 'file', path, size, ...(row === undefined ? likeOf(path) : { row }) },
       problem,
       place,
       ...verdicts[at],

@@ -156,9 +156,14 @@ function inventoryQuery(source: BoundDevice, { playbook, devices, salt }: Source
 }
 
 /** Returns the values that expressions can use for a file. */
-export function itemScope({ path, size, row }: Pick<SourceFile, 'path' | 'size' | 'row'>): ItemScope {
+export function itemScope({
+  path,
+  size,
+  row,
+  like = '',
+}: Pick<SourceFile, 'path' | 'size' | 'row'> & { readonly like?: string }): ItemScope {
   const name = basename(path);
-  if (row === undefined) return { path, name, size };
+  if (row === undefined) return { path, name, size, like };
   // A plan keeps such an object for each of its files. With the spread at the end, V8 needs a quarter of the memory.
   const scope = { name, size, modified: row.modified, path, ...row.values };
   scope.path = path;

@@ -9,6 +9,8 @@ import type { PreviewContext } from './step-preview.ts';
 /** A file with such a name is meant to be a certificate, so the plan blocks it if it is none. */
 const CERTIFICATE_NAME = /\.(pem|crt|cer|der|p7b)$/i;
 
+export const NO_CERTIFICATE = 'it has no readable certificate';
+
 function mayBeCertificate(path: string): boolean {
   try {
     return CERTIFICATE_NAME.test(path) || /-----BEGIN (CERTIFICATE|PKCS7)-----/.test(pemFrom(readRegularFile(path)));
@@ -32,7 +34,7 @@ export function reasonsToSkip(
   const names = list !== undefined && 'found' in list ? [...list.found.keys()] : null;
   const forms = names && new Set(names.flatMap((name) => formsOfKey(idAndLabelIn(name))));
   return async ({ path, row }) => {
-    if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : 'it has no readable certificate';
+    if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : NO_CERTIFICATE;
     const key = row?.values.key;
     if (key === undefined) return undefined;
     if (forms !== null && !formsOfName(key).some((form) => forms.has(form))) return 'its key is not in this wave';

@@ -13,6 +13,7 @@ import {
   COUNT_TYPES,
   FIELD_DEFAULTS,
   type FieldType,
+  ITEM_FIELDS,
   inputType,
   isOpaque,
   KEY_FIELDS,
@@ -77,7 +78,7 @@ export function createCelEnvironment(symbols: Symbols): CelEnvironment {
   const Item = declare(
     environment,
     'Item',
-    plainFields(ROW_FIELDS, ({ item = unknownYet('item') }, name) => item[name]),
+    plainFields({ ...ROW_FIELDS, ...ITEM_FIELDS }, ({ item = unknownYet('item') }, name) => item[name]),
   );
   environment.registerVariable('inputs', 'Inputs');
   environment.registerVariable('steps', 'Steps');

@@ -150,7 +150,12 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   ...Object.fromEntries(ATTRIBUTE_NAMES.map((name) => [snakeName(name), 'bool' as const])),
 };
 
-export const ITEM_FIELDS: Readonly<Record<string, FieldType>> = { path: 'string', name: 'string', size: 'int' };
+export const ITEM_FIELDS: Readonly<Record<string, FieldType>> = {
+  path: 'string',
+  name: 'string',
+  size: 'int',
+  like: 'string',
+};
 
 /**
  * The fields of a file that a manifest lists. Expressions write `item.new_key` for the column `new-key`. `path` is the
@@ -158,7 +163,9 @@ export const ITEM_FIELDS: Readonly<Record<string, FieldType>> = { path: 'string'
  */
 export const ROW_FIELDS: Readonly<Record<string, FieldType>> = {
   ...Object.fromEntries(ROW_COLUMNS.map((column) => [column.replaceAll('-', '_'), 'string' as const])),
-  ...ITEM_FIELDS,
+  path: 'string',
+  name: 'string',
+  size: 'int',
   modified: 'string',
 };
 

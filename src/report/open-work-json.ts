@@ -37,6 +37,7 @@ const WAITS: Readonly<Record<TaskKind, Wait['what'] | null>> = {
   simulated: 'decision',
   decision: 'decision',
   certificates: 'certificates',
+  'changed-certificates': 'certificates',
   'file-cut-over': 'cut-over',
   data: 'data',
   format: 'data',

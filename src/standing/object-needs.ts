@@ -9,6 +9,7 @@ import {
   canSwitchOffKeys,
   readsOnlyOwnFormat,
 } from '../device/migration-abilities.ts';
+import { allowedChanges } from '../keys/certificate-changes.ts';
 import { canReadData } from '../keys/key-record.ts';
 import type { Objection } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
@@ -81,8 +82,12 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
       return !isTried && objection.lost.every((use) => choices.allowedLosses?.includes(use)) ? 'compare' : 'uses';
     case 'data':
       return object.key === undefined ? 'decision' : taskOfData(object.key, objection, files, context);
+    case 'certificates': {
+      if (objection.changed === undefined) return 'certificates';
+      const isAccepted = objection.changed.every((name) => allowedChanges(choices.inputs).includes(name));
+      return !isTried && isAccepted ? 'compare' : 'changed-certificates';
+    }
     // Without a default, the compiler points here when findings.ts gets a new kind of wait.
-    case 'certificates':
     case 'format':
     case 'trust':
     case 'escrow':

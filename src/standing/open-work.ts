@@ -54,6 +54,8 @@ class Tally {
   readonly #objects: TaskObject[] = [];
   readonly #amounts: Record<string, number> = {};
   readonly #lost = new Set<string>();
+  /** Maps each combination of differences to the first key whose new certificate has it. */
+  readonly #changed = new Map<string, { readonly label: string; readonly reason: string }>();
   #count = 0;
   #isDue = false;
   #hasTrustAnchor = false;
@@ -74,6 +76,17 @@ class Tally {
     const noun = files !== undefined ? 'file' : key === undefined ? 'object' : 'key';
     this.#amounts[noun] = (this.#amounts[noun] ?? 0) + (files ?? 1);
     for (const use of objection?.lost ?? []) this.#lost.add(use);
+    if (objection?.changed === undefined) return;
+    const names = objection.changed.join(',');
+    const first = this.#changed.get(names);
+    if (first === undefined || label < first.label) this.#changed.set(names, { label, reason: objection.reason });
+  }
+
+  #changes(): Pick<Task, 'values' | 'remarks'> {
+    return {
+      values: [...this.#changed.keys()].flatMap((names) => names.split(',')),
+      remarks: [...this.#changed.values()].map(({ label, reason }) => `For ${label}, ${reason}.`).sort(),
+    };
   }
 
   /** A check, a survey and the ledger have different orders, and all screens should name the same objects. */
@@ -95,6 +108,7 @@ class Tally {
       amounts: this.#amounts,
       values: kind === 'uses' ? [...this.#lost] : [],
       remarks,
+      ...(kind === 'changed-certificates' && this.#changes()),
     });
   }
 }

@@ -128,7 +128,8 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   if (entry.decision !== undefined && arrival !== 'moved') return 'leftBehind';
   if (outcome?.state === 'failed' || (isLost && outcome?.state !== 'open')) return 'needsAttention';
   // Open problems come first, so that a key with such a problem is never shown as "retired".
-  if (arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing) return 'uncertified';
+  const needsCertificate = entry.isCertified !== false || entry.objection?.changed !== undefined;
+  if (arrival === 'replaced' && needsCertificate && entry.certificate?.isMissing) return 'uncertified';
   if (ledger.openDataOf(entry) !== null) return 'openData';
   if (arrival !== null && isFaulty(entry)) return 'needsAttention';
   if (arrival === 'moved' && lacksFormatStatement(entry, ledger)) return 'otherFormat';

@@ -3,6 +3,7 @@ import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { orError } from '../errors/or-error.ts';
+import { allowedChanges, sortedChanges } from '../keys/certificate-changes.ts';
 import { labelText } from '../keys/key-record.ts';
 import { type Addition, editOf, type MigrationEdit } from '../playbook/migration-edit.ts';
 import type { FollowedMigration } from './followed-migration.ts';
@@ -68,6 +69,10 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
     case 'uses': {
       const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...task.values])].join(','));
       return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];
+    }
+    case 'changed-certificates': {
+      const value = JSON.stringify(sortedChanges([...allowedChanges(choices.inputs), ...task.values]).join(','));
+      return [{ section: 'inputs', name: 'allow_changed', value, isChoice: true }];
     }
     case 'data':
     case 'format': {

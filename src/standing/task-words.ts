@@ -57,6 +57,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `${from.name} is still needed for ${which(task, 'object')}, because ${to.name} is simulated. Only a real device can take the place of ${from.name}.`,
   decision: (task, { from }) => `${from.name} is still needed for ${which(task, 'object')}.`,
   certificates,
+  'changed-certificates': (task) =>
+    `The new certificates of ${oldKeys(task)} differ from the requests, so they do not count.`,
   'file-cut-over': (task, { to }) =>
     `When the applications change to ${to.name}, put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
   data: oldData,
@@ -76,8 +78,13 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
 };
 
 export function wordsOf(task: Task, migration: FollowedMigration): string {
-  const closing = task.kind === 'decision' ? waysForDecision(migration) : '';
-  return [WORDS[task.kind](task, migration), ...task.remarks, closing].filter(Boolean).join(' ');
+  return [WORDS[task.kind](task, migration), ...task.remarks, closingOf(task, migration)].filter(Boolean).join(' ');
+}
+
+function closingOf({ kind }: Task, migration: FollowedMigration): string {
+  if (kind === 'changed-certificates')
+    return `Put better ones into ${here(migration.choices.certificates)}, or accept the differences with allow_changed.`;
+  return kind === 'decision' ? waysForDecision(migration) : '';
 }
 
 const versions = (task: Task, device: string): string =>
@@ -100,7 +107,7 @@ function lostUses(task: Task): string {
 function certificates(task: Task, { choices }: FollowedMigration): string {
   const need = task.isDue
     ? `No certificate yet for ${oldKeys(task)}.`
-    : `The successors of ${which(task, 'key pair')} will need certificates.`;
+    : `The successors of ${which(task, 'key pair')} will need certificates, which keyferry compares with the requests.`;
   return `${need} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
 }
 

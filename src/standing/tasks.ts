@@ -32,6 +32,7 @@ const KINDS = {
   simulated: { who: 'operator' },
   decision: { who: 'owners' },
   certificates: { who: 'certificate-authority' },
+  'changed-certificates': { who: 'owners' },
   'file-cut-over': { who: 'operator', option: 'cut-over' },
   data: { who: 'owners', isStatement: true },
   format: { who: 'owners', isStatement: true },
@@ -66,7 +67,7 @@ export interface Task {
   readonly objects: readonly TaskObject[];
   /** For plaintext and the cut-over: maps `key`, `object` and `file` to the number that the consent covers. */
   readonly amounts: Readonly<Record<string, number>>;
-  /** For `uses`, the uses that are lost. For `usage`, the usages to choose from. */
+  /** The lost uses for `uses`, the choices for `usage`, and the differences for `changed-certificates`. */
   readonly values: readonly string[];
   /** Sentences with details that only the command knows. */
   readonly remarks: readonly string[];

@@ -87,6 +87,7 @@ describe('the certificates decide what the old key needs', () => {
       cwd: fixture.dir,
     });
     fixture.write('certificates/new.crt', certificate(String(publicKey), next));
+    if (old === 'CRL signer') fixture.describe('inputs: { allow_changed: uses }');
     const second = await fixture.migrate(finding === 'replaced' ? 0 : 4);
     expect(second.check?.counts).toEqual({ [finding]: 1 });
     expect(second.check?.notes.some((note) => note.includes('pinned'))).toBe(finding === 'replaced');

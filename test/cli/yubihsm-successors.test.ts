@@ -222,7 +222,7 @@ test('a certificate that is too long for a YubiHSM counts as a file', async () =
   await fixture.migrate(4);
   const signing = 'req -x509 -newkey ed25519 -nodes -keyout ca.key -subj /CN=CA -out ca.pem';
   const issuing =
-    'x509 -req -in requests/web-0001.csr -CA ca.pem -CAkey ca.key -extfile long -out certificates/web.pem';
+    'x509 -req -in requests/web-0001.csr -CA ca.pem -CAkey ca.key -copy_extensions copy -extfile long -out certificates/web.pem';
   fixture.write('long', `nsComment=${'x'.repeat(3100)}\n`);
   for (const args of [signing, issuing]) execFileSync('openssl', args.split(' '), { cwd: fixture.dir, stdio: 'pipe' });
   fixture.describe(`inputs: { ${STATED} }\n${trusting('web-0001')}`);

@@ -1,7 +1,10 @@
 /** A certificate authority that certifies the EC keys of a device. It needs no other process. */
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { requestIn } from '../../src/device/certificate-files.ts';
 import { pemBlock } from '../../src/encoding/pem.ts';
+import type { RequestInfo } from '../../src/formats/certificates/certificate-request.ts';
+import { readExtension } from '../../src/formats/certificates/extensions.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
 import type { Device, Fixture } from './fixture.ts';
 import { originOf } from './themes.ts';
@@ -10,15 +13,19 @@ export const CERTIFICATES = 'certificates/*.pem';
 
 const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 
-/** Returns the certificate in PEM. */
-export function certificateFor(label: string, publicKey: KeyObject): string {
+/** Basic constraints without any right (RFC 5280 §4.2.1.9). */
+const NO_AUTHORITY = { type: '551d13', isCritical: false, value: Uint8Array.of(0x30, 0) };
+
+/** Returns the certificate in PEM. It has the subject and the extensions of the request, if there is one. */
+export function certificateFor(label: string, publicKey: KeyObject, request?: RequestInfo): string {
+  const copied = request?.extensions.map(readExtension) ?? [];
+  const extensions = copied.some(({ type }) => type === NO_AUTHORITY.type) ? copied : [...copied, NO_AUTHORITY];
   const certificate = issueCertificate({
-    subject: nameOf(label),
+    subject: request?.subject ?? nameOf(label),
     issuer: nameOf('Authority'),
     validity: validityOf(new Date('2020-01-01'), new Date('2040-01-01')),
     publicKey,
-    // Basic constraints without any right (RFC 5280 §4.2.1.9).
-    extensions: [{ oid: '551d13', value: Uint8Array.of(0x30, 0) }],
+    extensions: extensions.map(({ type, isCritical, value }) => ({ oid: type, isCritical, value })),
     signingKey: AUTHORITY,
   });
   return pemBlock('CERTIFICATE', certificate);
@@ -41,5 +48,16 @@ export function certify(fixture: Fixture, device: Device): void {
   // The versions of a key in Vault have one label.
   for (const [index, { label, publicKey }] of fixture.read(device).keys.entries())
     if (publicKey !== null && originOf(label) === 'fixed-ec')
-      fixture.write(`certificates/${label}-${index}.pem`, certificateFor(label, publicKey));
+      fixture.write(
+        `certificates/${label}-${index}.pem`,
+        certificateFor(label, publicKey, requestOf(fixture, publicKey)),
+      );
+}
+
+function requestOf(fixture: Fixture, publicKey: KeyObject): RequestInfo | undefined {
+  const spki = publicKey.export({ type: 'spki', format: 'der' });
+  const names = existsSync(fixture.path('requests')) ? readdirSync(fixture.path('requests')) : [];
+  return names
+    .flatMap((name) => requestIn(fixture.path('requests', name)) ?? [])
+    .find((request) => spki.equals(request.spki));
 }

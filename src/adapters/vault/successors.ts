@@ -36,15 +36,23 @@ export const generator: KeyGenerator<Transit> = {
 
 type Open = OpenStore<Transit>;
 
+interface NewChain {
+  readonly key: TransitKey;
+  readonly chain: Chain;
+  readonly missingIssuer: string | undefined;
+}
+
 /** Returns the key with the chain that it should get, or what keeps Vault from storing the file. */
-async function chainIn(open: Open, path: string): Promise<{ key: TransitKey; chain: Chain } | Finding> {
-  const found = await returnedCertificate(open, path);
+async function chainIn(open: Open, path: string, like?: string): Promise<NewChain | Finding> {
+  const found = await returnedCertificate(open, path, like);
   if (typeof found === 'string') return block(found);
   const [own, ...issuers] = [found.certificate, ...found.issuers].map(({ raw }) => ({ der: raw, label: '' }));
   const certificates: Certificates = { kind: 'certificates', certificates: own ? [own] : [], issuers };
   const { chain } = chainFor(certificates, null);
   const reason = `${open.name} stores no certificate of an authority; give the file to your applications instead`;
-  return chain.length === 0 ? { ...block(reason), cause: 'lost-certificates' } : { key: found.key, chain };
+  return chain.length === 0
+    ? { ...block(reason), cause: 'lost-certificates' }
+    : { key: found.key, chain, missingIssuer: found.missingIssuer };
 }
 
 const isSameLeaf = ([one]: Chain, [other]: Chain): boolean => one?.fingerprint256 === other?.fingerprint256;
@@ -55,19 +63,21 @@ export const storeCertificate: StoreAction<Transit> = actionsIn<Transit>()({
     summary: 'Store the certificate chain of the key that it belongs to. Vault cannot remove a chain again',
     effect: 'change',
   },
-  async preview(open, { path }): Promise<readonly Finding[]> {
+  async preview(open, { path, like }): Promise<readonly Finding[]> {
     if (path === undefined) return [];
-    const found = await chainIn(open, path);
+    const found = await chainIn(open, path, like);
     if ('level' in found) return [found];
     const [{ label }, stored] = [found.key, chainOf(found.key)];
-    if (stored.length === 0) return [note(`belongs to the key "${label}"`)];
+    const gap =
+      found.missingIssuer === undefined ? '' : `; its chain lacks the certificate of "${found.missingIssuer}"`;
+    if (stored.length === 0) return [note(`belongs to the key "${label}"${gap}`)];
     const which = isSameLeaf(stored, found.chain)
       ? 'this certificate'
       : 'another certificate, which keyferry does not replace';
     return [{ level: 'duplicate', reason: `the key "${label}" already has ${which}` }];
   },
-  async perform(open, { args: { path } }) {
-    const found = await chainIn(open, path);
+  async perform(open, { args: { path, like } }) {
+    const found = await chainIn(open, path, like);
     if ('level' in found) throw open.fail('argument-invalid', `${path}: ${found.reason}.`);
     const { key, chain } = found;
     if (chainOf(key).length > 0) return done({});

@@ -81,7 +81,7 @@ export const REQUEST_CERTIFICATE = {
     like: optionalKey('The key that this one replaces. It shows the plan whether the new key will be able to sign'),
     certificates: optionalArtifact(
       isCertificates,
-      'The certificates of the old key. The CSR has the subject, names and uses of the newest one',
+      'The certificates of the old key. The CSR has the subject, names, uses and restrictions of the newest one',
     ),
     subject: optional({
       kind: 'string',
@@ -98,7 +98,10 @@ export const REQUEST_CERTIFICATE = {
         'The text that replaces {label} in subject and names. By default, it is the label of the key, or its id if it has none',
     }),
   }),
-  outputs: { request: permanent('string', 'The path of the CSR') },
+  outputs: {
+    request: permanent('string', 'The path of the CSR'),
+    content: permanent('map', 'The signed part of the CSR, with which a migration compares the certificate'),
+  },
 } as const;
 
 export const WRITE_PUBLIC_KEY = {
@@ -125,6 +128,10 @@ export const STORE_CERTIFICATE = {
     path: required(
       path('A file with the certificate, in PEM or DER. It may also have the certificates of the issuers'),
     ),
+    like: optional({
+      kind: 'string',
+      description: 'The value of item.like. In a migration, the certificate gets the label and chain of the old one',
+    }),
   }),
   outputs: { imported: permanent('map', 'The certificate of the key. Absent if the device already had it') },
 } as const;

@@ -50,13 +50,14 @@ export interface KeyGenerator<Store extends KeyStore> {
 
 /**
  * For an adapter's own action `store-certificate`: returns the certificate in this file with its key and its issuers,
- * or the reason why the file has none for this device.
+ * or the reason why the file has none for this device. `like` is the argument with that name.
  */
 export const returnedCertificate = <Store extends KeyStore>(
   open: OpenStore<Store>,
   path: string,
+  like?: string,
 ): Promise<KeyCertificate<KeyOf<Store>> | string> =>
-  certificateIn(path, open.name, (spki) => privateKeyWith(open, spki));
+  certificateIn(path, open.name, (spki) => privateKeyWith(open, spki), like);
 
 /** A rotation can retire the first version of a key. The oldest version that still works then stands for the key. */
 function isUsableVersion(candidate: StoredKey, { label, class: keyClass }: StoredKey): boolean {

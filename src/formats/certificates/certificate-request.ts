@@ -3,22 +3,15 @@
  * only puts together the bytes around the signature. The subject and the extensions come from the certificate of an
  * older key, or from text.
  */
+import { createPublicKey, verify } from 'node:crypto';
 import { isIP } from 'node:net';
 import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
 import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../keys/key-record.ts';
 import { certificateFields } from './certificate-fields.ts';
-import {
-  extension,
-  hex,
-  KEY_USAGE,
-  namePart,
-  oid,
-  type Signature,
-  usageExtension,
-  withSignature,
-} from './x509-parts.ts';
+import { COPIED, isCopied } from './extensions.ts';
+import { extension, hex, namePart, oid, type Signature, usageExtension, withSignature } from './x509-parts.ts';
 
 /** Says for whom the new certificate is requested, and what it should allow. */
 export interface RequestedIdentity {
@@ -28,19 +21,11 @@ export interface RequestedIdentity {
   readonly extensions: readonly Uint8Array[];
 }
 
-/** Contents of object identifiers, in hex (RFC 5280 §4.2.1). */
-const ALTERNATIVE_NAMES = '551d11';
-const BASIC_CONSTRAINTS = '551d13';
-const EXTENDED_KEY_USAGE = '551d25';
-const COPIED_EXTENSIONS = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
-
 /**
  * Asks for a certificate like this one. Extensions that only the authority can know, such as its own key, are left out.
  */
 export function identityOf(certificate: Uint8Array): RequestedIdentity {
   const { subject, extensions } = certificateFields(certificate);
-  const isCopied = (extension: Uint8Array): boolean =>
-    COPIED_EXTENSIONS.includes(Buffer.from(contentOf(elementsOf(extension)[0] ?? extension)).toString('hex'));
   return { subject, extensions: extensions.filter(isCopied) };
 }
 
@@ -76,7 +61,7 @@ export function identityFromText({ subject, names, label, attributes, isRsa }: I
       usageExtension(attributes, isRsa),
       ...(alternativeNames.length === 0
         ? []
-        : [extension(ALTERNATIVE_NAMES, derElement(TAG.SEQUENCE, ...alternativeNames))]),
+        : [extension(COPIED['alternative names'], derElement(TAG.SEQUENCE, ...alternativeNames))]),
     ],
   };
 }
@@ -85,7 +70,7 @@ export function identityFromText({ subject, names, label, attributes, isRsa }: I
  * Types of name attributes: object identifier (contents, hex) and string type. RFC 4514 §3, RFC 4519 and RFC 5280
  * appendix A.1.
  */
-const NAME_TYPES: Readonly<Record<string, readonly [oid: string, tag: number]>> = {
+export const NAME_TYPES: Readonly<Record<string, readonly [oid: string, tag: number]>> = {
   CN: ['550403', TAG.UTF8_STRING],
   O: ['55040a', TAG.UTF8_STRING],
   OU: ['55040b', TAG.UTF8_STRING],
@@ -131,7 +116,7 @@ function nameAttribute(type: string, value: string): Uint8Array {
 }
 
 /** Tags of GeneralName (RFC 5280 §4.2.1.6). */
-const NAME_TAGS = { email: 0x81, dns: 0x82, uri: 0x86, ip: 0x87 } as const;
+export const NAME_TAGS = { email: 0x81, dns: 0x82, uri: 0x86, ip: 0x87 } as const;
 
 /** The kind of a name shows in its form. A prefix as in openssl's configuration, such as `DNS:`, is accepted. */
 function generalName(text: string): Uint8Array {
@@ -160,10 +145,12 @@ function addressBytes(address: string): Uint8Array {
   return hex(all.map((group) => group.padStart(4, '0')).join(''));
 }
 
+/** The attribute of a CSR that carries the extensions (RFC 2985 §5.4.2). */
+const EXTENSION_REQUEST = '2a864886f70d01090e';
+
 /** Returns CertificationRequestInfo (DER), which the private key has to sign. `spki` is its public key. */
 export function requestToSign({ subject, extensions }: RequestedIdentity, spki: Uint8Array): Uint8Array {
-  // extensionRequest (RFC 2985 §5.4.2) carries the extensions.
-  const attribute = [oid('2a864886f70d01090e'), derElement(TAG.SET, derElement(TAG.SEQUENCE, ...extensions))];
+  const attribute = [oid(EXTENSION_REQUEST), derElement(TAG.SET, derElement(TAG.SEQUENCE, ...extensions))];
   const attributes = extensions.length === 0 ? [] : [derElement(TAG.SEQUENCE, ...attribute)];
   return derElement(TAG.SEQUENCE, derInteger(Uint8Array.of(0)), subject, spki, derElement(0xa0, ...attributes));
 }
@@ -174,10 +161,43 @@ export const signedRequest = (toSign: Uint8Array, signed: Signature): string =>
 
 const LABEL = 'CERTIFICATE REQUEST';
 
-/** Returns the public key (SPKI, DER) of a request, or null if the text is not a request. */
-export function spkiOfRequest(pem: string): Uint8Array | null {
+function partsOfRequest(pem: string): readonly Uint8Array[] {
   const [, body] = pem.split(`-----BEGIN ${LABEL}-----`);
   const der = Buffer.from(body?.split(`-----END ${LABEL}-----`)[0] ?? '', 'base64');
-  const [toSign] = der.length === 0 ? [] : elementsOf(der);
+  return der.length === 0 ? [] : elementsOf(der);
+}
+
+/** Returns the public key (SPKI, DER) of a request, or null if the text is not a request. */
+export function spkiOfRequest(pem: string): Uint8Array | null {
+  const [toSign] = partsOfRequest(pem);
   return toSign === undefined ? null : (elementsOf(toSign)[2] ?? null);
+}
+
+export interface RequestInfo extends RequestedIdentity {
+  readonly spki: Uint8Array;
+}
+
+/** Reverses `requestToSign`. */
+export function readRequestInfo(info: Uint8Array): RequestInfo {
+  const [, subject = info, spki = info, attributes] = elementsOf(info);
+  const extensions: Uint8Array[] = [];
+  for (const attribute of attributes === undefined ? [] : elementsOf(attributes)) {
+    const [type = attribute, values = attribute] = elementsOf(attribute);
+    if (Buffer.compare(type, oid(EXTENSION_REQUEST)) === 0) extensions.push(...elementsOf(values).flatMap(elementsOf));
+  }
+  return { subject, spki, extensions };
+}
+
+/** Returns CertificationRequestInfo (DER), or null unless the key in the request has signed it. */
+export function verifiedRequestInfo(pem: string): Uint8Array | null {
+  const [info, , signature] = partsOfRequest(pem);
+  if (info === undefined || signature === undefined) return null;
+  try {
+    const key = createPublicKey({ key: Buffer.from(readRequestInfo(info).spki), format: 'der', type: 'spki' });
+    const hashes = key.asymmetricKeyType === 'ed25519' ? [null] : ['sha256', 'sha384', 'sha512'];
+    return hashes.some((hash) => verify(hash, info, key, contentOf(signature).subarray(1))) ? info : null;
+  } catch {
+    // Node.js throws for a malformed key or signature.
+    return null;
+  }
 }

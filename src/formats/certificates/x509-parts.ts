@@ -4,7 +4,7 @@ import type { KeyAttributes } from '../../keys/key-record.ts';
 export const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 export const oid = (digits: string): Uint8Array => derElement(TAG.OID, hex(digits));
 
-export const KEY_USAGE = '551d0f';
+const KEY_USAGE = '551d0f';
 
 /** One attribute of an X.501 name. `type` is the content of its object identifier, in hex. */
 export const namePart = (type: string, value: string, tag: number = TAG.UTF8_STRING): Uint8Array =>

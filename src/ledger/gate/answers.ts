@@ -37,6 +37,8 @@ export interface Open {
   readonly reason: string;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
+  /** The differences of a new certificate from its request, by their names in `allow_changed`. */
+  readonly changed?: readonly string[];
 }
 
 export interface NotConcerned {

@@ -13,6 +13,7 @@ export interface Verdict extends Pick<Way, 'finding' | 'reason' | 'copy' | 'salt
   readonly answers: Answers;
   /** The path of a listed file that needs the key. */
   readonly file?: string | undefined;
+  readonly changed?: Open['changed'];
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
 }
@@ -33,8 +34,8 @@ export function verdictOf(going: Going, answers: Answers, blocking: NeedName | u
   if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(going.way, answers) };
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
-  const { reason, file } = files ?? refusal;
-  return { ...common, finding: refusal.finding, reason, file };
+  const { reason, file } = refusal.changed === undefined ? (files ?? refusal) : { ...files, reason: refusal.reason };
+  return { ...common, finding: refusal.finding, reason, file, changed: refusal.changed };
 }
 
 const ifOpen = (answer: Answer | undefined): Open | undefined => (answer?.state === 'open' ? answer : undefined);

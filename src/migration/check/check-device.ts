@@ -313,12 +313,12 @@ class Check {
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
-    const { finding, lost, unshared, file, answers, isBlocked } = verdict;
+    const { finding, lost, unshared, file, changed, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const reason = onlyCopy(verdict.reason);
     if (finding === 'shared-name') return { finding, reason };
     const copy = this.#keptCopy(verdict);
-    const result = { finding, reason, lost, unshared, ...(copy && { copy }) };
+    const result = { finding, reason, lost, unshared, ...(copy && { copy }), ...(changed && { changed }) };
     if (isBlocked) return file === undefined ? result : { ...result, file };
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));

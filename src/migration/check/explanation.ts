@@ -41,6 +41,10 @@ function inWords(heading: Heading, answer: Answer, consent: string | undefined):
     return { ...heading, state: answer.state, cause: answer.cause, text: CAUSES[answer.cause] };
   if (answer.state === 'open') {
     const { state, finding, reason } = answer;
+    if (answer.changed !== undefined) {
+      const advice = `Get a better certificate, or add ${answer.changed.join(',')} to the input allow_changed of the migration.`;
+      return { ...heading, state, finding, text: reason, advice };
+    }
     const advice = finding === 'lost-use' && consent !== undefined ? consent : adviceFor(finding);
     return { ...heading, state, finding, text: reason, advice };
   }

@@ -10,6 +10,7 @@ import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/compar
 import { makePlan } from '../../plan/make-plan.ts';
 import type { Pin } from '../../plan/pinned-items.ts';
 import { isPlanFile, readPlanFile } from '../../plan/plan-file.ts';
+import type { Limits } from '../../plan/plan-items.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import type { Plan } from '../../plan-model/model.ts';
 import { type PlanHead, releaseItems } from '../../plan-model/model.ts';
@@ -55,6 +56,7 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   readonly pin?: Pin | undefined;
   /** Blocks an item that must wait for an earlier stage of its migration. */
   readonly hold?: Pin['objection'] | undefined;
+  readonly certificates?: Limits['certificates'];
 }
 
 type Use<Result> = (ready: ReadyRun) => Promise<Result>;
@@ -84,7 +86,7 @@ export async function withReadyRun<Result>(
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'input'>,
+  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'input'>,
 ): Promise<Plan> {
   const { pin } = options;
   if (pin !== undefined) requirePlannedDevices(pin.head, bound);
@@ -102,6 +104,7 @@ export async function planFor(
       migration: options.migration,
       pin,
       hold: options.hold,
+      certificates: options.certificates,
       override: options.override,
       onInventory: (keys) => {
         bound.inventory.keys = keys;

@@ -25,6 +25,7 @@ import { attributesOf, type HsmObject, kindOf, labelHexOf, objectInWords } from 
 import { locate } from '../objects/locate.ts';
 import { headerOf, type ObjectRequest, requestProblems, sessionLacks } from '../objects/request-checks.ts';
 import { rightsFromText } from '../objects/rights.ts';
+import { LABEL_BYTES } from '../wire/bytes.ts';
 import { capabilityMask, hasCapability } from '../wire/capabilities.ts';
 import { idHex } from '../wire/object-names.ts';
 import { OBJECT_TYPE } from '../wire/objects.ts';
@@ -84,14 +85,18 @@ async function keyWith(hsm: YubiHsm, spki: Uint8Array): Promise<HsmObject | null
 
 type Found = KeyCertificate<HsmObject>;
 
-const foundIn = (hsm: YubiHsm, path: string): Promise<Found | string> =>
-  certificateIn(path, hsm.name, (spki) => keyWith(hsm, spki));
+const foundIn = (hsm: YubiHsm, path: string, like?: string): Promise<Found | string> =>
+  certificateIn(path, hsm.name, (spki) => keyWith(hsm, spki), like);
+
+/** The label of the old certificate may be too long for this device. */
+const labelFor = ({ key, label }: Found): string =>
+  label !== undefined && label.length / 2 <= LABEL_BYTES ? label : labelHexOf(key.info);
 
 /** Whoever sees the key sees its certificate, and a backup of the key can take it too. */
-const requestFor = (key: HsmObject): ObjectRequest => ({
+const requestFor = (key: HsmObject, label: string): ObjectRequest => ({
   type: OBJECT_TYPE.opaque,
   algorithm: X509,
-  label: labelHexOf(key.info),
+  label,
   domains: key.info.domains,
   capabilities: capabilityMask(['get-opaque']) | exportable(attributesOf(key).extractable),
 });
@@ -104,7 +109,9 @@ async function isStored(hsm: YubiHsm, { key, certificate }: Found): Promise<bool
 }
 
 /** A note says that the certificate will be stored. */
-async function findingFor(hsm: YubiHsm, { key, certificate, issuers }: Found): Promise<Finding> {
+async function findingFor(hsm: YubiHsm, found: Found): Promise<Finding> {
+  const { key, certificate, issuers } = found;
+  const label = labelFor(found);
   const what = `the ${objectInWords(key.info)}`;
   const stored = await certificateOf(hsm, key);
   if (stored !== null) {
@@ -115,7 +122,7 @@ async function findingFor(hsm: YubiHsm, { key, certificate, issuers }: Found): P
   }
   const [bytes, limit] = [certificate.raw.length, longestContent(hsm)];
   if (bytes > limit) return staysInFile(`the certificate has ${bytes} bytes, and ${hsm.name} stores ${limit} at most`);
-  const [problem] = blocks(lackingRights(hsm), ...requestProblems(hsm, requestFor(key)));
+  const [problem] = blocks(lackingRights(hsm), ...requestProblems(hsm, requestFor(key, label)));
   if (problem !== undefined) return problem;
   const other = await hsm.info({ id: key.info.id, type: OBJECT_TYPE.opaque });
   if (other !== null)
@@ -123,7 +130,9 @@ async function findingFor(hsm: YubiHsm, { key, certificate, issuers }: Found): P
       `the ${objectInWords(other)} on ${hsm.name} has the id of ${what}, but is not its certificate; delete that object, or store it under another id`,
     );
   const rest = issuers.length === 0 ? '' : '; the certificates of its issuers stay in the file';
-  return note(`belongs to ${what}, valid until ${dayOf(certificate)}${rest}`);
+  const renaming =
+    (found.label ?? label) === label ? '' : '; it gets the label of its key, because its old label is too long';
+  return note(`belongs to ${what}, valid until ${dayOf(certificate)}${rest}${renaming}`);
 }
 
 const imported = ({ key }: Found) => ({ imported: { id: idHex(key.info.id) } });
@@ -134,19 +143,19 @@ export const storeCertificate = yubihsmAction({
     summary: 'Store a certificate as an opaque object with the id of its key. A rollback does not delete it',
     effect: 'change',
   },
-  async preview(hsm, { path }) {
+  async preview(hsm, { path, like }) {
     if (path === undefined) return [];
-    const found = await foundIn(hsm, path);
+    const found = await foundIn(hsm, path, like);
     return [typeof found === 'string' ? block(found) : await findingFor(hsm, found)];
   },
-  async perform(hsm, { args: { path } }) {
-    const found = await foundIn(hsm, path);
+  async perform(hsm, { args: { path, like } }) {
+    const found = await foundIn(hsm, path, like);
     if (typeof found === 'string') throw hsm.fail('argument-invalid', `${path}: ${found}.`);
     const { level, reason } = await findingFor(hsm, found);
     if (level === 'duplicate') return done({});
     if (level !== 'note') throw hsm.fail('argument-invalid', `${path}: ${reason}.`);
     const { id } = found.key.info;
-    const request = { ...headerOf(requestFor(found.key), id), data: found.certificate.raw };
+    const request = { ...headerOf(requestFor(found.key, labelFor(found)), id), data: found.certificate.raw };
     await hsm.call(putOpaque, request, inWords('put', { type: OBJECT_TYPE.opaque, id }));
     const message = `${hsm.name} does not show the certificate that keyferry has stored from ${path}.`;
     const isShown = await hsm.checking(() => isStored(hsm, found));

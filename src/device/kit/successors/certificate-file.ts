@@ -1,50 +1,63 @@
 /** Reads a certificate that has come back from an authority, and finds its key on a device by the public key. */
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
+import { isRoot, issuersOf } from '../../../formats/certificates/chain.ts';
+import { distinguishedName } from '../../../formats/certificates/names.ts';
 import type { Finding } from '../../adapter.ts';
-import { certificatesIn, hasExpired } from '../../certificate-files.ts';
+import { byAge, certificatesIn, hasExpired } from '../../certificate-files.ts';
+import { type Inheritance, readInheritance } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
-import { type Action, actionsOver, block } from '../action.ts';
+import { type Action, actionsOver, block, note } from '../action.ts';
 import { STORE_CERTIFICATE } from '../successor-contract.ts';
 
 export interface KeyCertificate<Key> {
   readonly certificate: X509Certificate;
   readonly key: Key;
-  /** The chain above the certificate, as far as the file has it. Without the root. */
+  /** The chain above the certificate, as far as it is known. It has the root only if the old chain had one. */
   readonly issuers: readonly X509Certificate[];
+  /** The name of the first issuer that is missing, if the old chain was longer. */
+  readonly missingIssuer?: string | undefined;
+  /** The label of the old certificate (hex). Absent: the certificate gets the label of its key. */
+  readonly label?: string | undefined;
 }
 
 export const subjectOf = ({ raw }: X509Certificate): string => nameIn({ der: raw });
 export const dayOf = ({ validTo }: X509Certificate): string => new Date(validTo).toISOString().slice(0, 10);
 
-/** Sorts the newest valid certificate first. Two that were issued in the same second differ in their end. */
-const byAge = (a: X509Certificate, b: X509Certificate): number =>
-  Number(hasExpired(a)) - Number(hasExpired(b)) ||
-  Date.parse(b.validFrom) - Date.parse(a.validFrom) ||
-  Date.parse(b.validTo) - Date.parse(a.validTo);
+/** The old chain fills the gaps of the file. A root is stored only if the old device had one. */
+function chainFor(
+  certificate: X509Certificate,
+  inFile: readonly X509Certificate[],
+  old: Inheritance | undefined,
+): Pick<KeyCertificate<never>, 'issuers' | 'missingIssuer'> {
+  const { issuers: oldIssuers = [], hasRoot = false } = old ?? {};
+  const known = oldIssuers.map(({ der }) => new X509Certificate(Buffer.from(der, 'base64')));
+  const chain = issuersOf(certificate, [...inFile, ...known.filter((each) => !hasExpired(each))]);
+  const top = chain.at(-1) ?? certificate;
+  const isShorter = !isRoot(top) && (hasRoot || chain.length < known.length);
+  return {
+    issuers: chain.filter((each) => hasRoot || !isRoot(each)),
+    missingIssuer: isShorter ? distinguishedName(certificateFields(top.raw).issuer).words : undefined,
+  };
+}
 
-/** Each issuer must have signed the certificate before it. */
-function issuersOf(certificate: X509Certificate, all: readonly X509Certificate[]): X509Certificate[] {
-  const issuer = all.find(
-    (each) =>
-      each.fingerprint256 !== certificate.fingerprint256 &&
-      certificate.checkIssued(each) &&
-      certificate.verify(each.publicKey),
-  );
-  if (issuer === undefined || issuer.checkIssued(issuer)) return [];
-  const rest = all.filter((each) => each !== certificate);
-  return [issuer, ...issuersOf(issuer, rest)];
+/** Returns the note about a chain that is shorter than the old one. */
+export function chainFindings({ missingIssuer }: KeyCertificate<unknown>): readonly Finding[] {
+  if (missingIssuer === undefined) return [];
+  return [note(`its chain is shorter than the old one; add the certificate of "${missingIssuer}" to the file`)];
 }
 
 /**
  * Returns the certificate of a key of the device, or the reason why the file has none. `keyWith` returns the private
- * key with this public key (SPKI), or null. Throws `file-unreadable` if the file has no certificate at all.
+ * key with this public key (SPKI), or null. `like` is the argument of store-certificate. Throws `file-unreadable` if
+ * the file has no certificate at all.
  */
 export async function certificateIn<Key>(
   file: string,
   device: string,
   keyWith: (spki: Uint8Array) => Promise<Key | null>,
+  like?: string,
 ): Promise<KeyCertificate<Key> | string> {
   const all = certificatesIn(file);
   const matches = new Map<string, Omit<KeyCertificate<Key>, 'issuers'>>();
@@ -63,7 +76,10 @@ export async function certificateIn<Key>(
     return `has certificates of ${matches.size} keys on ${device}; write each into a file of its own`;
   const { certificate } = match;
   if (hasExpired(certificate)) return `the certificate of ${subjectOf(certificate)} expired on ${dayOf(certificate)}`;
-  return { ...match, issuers: issuersOf(certificate, all) };
+  const old = readInheritance(like);
+  if (old !== undefined && old.fingerprint !== certificate.fingerprint256)
+    return 'has changed since keyferry compared it with its request; repeat keyferry migrate';
+  return { ...match, ...chainFor(certificate, all, old), label: old?.label };
 }
 
 /** For a certificate that fits its key, and that the device cannot store. In a migration, its file then counts. */

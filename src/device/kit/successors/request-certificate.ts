@@ -7,6 +7,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import {
   identityFromText,
   identityOf,
@@ -14,13 +15,17 @@ import {
   requestToSign,
   signedRequest,
   spkiOfRequest,
+  verifiedRequestInfo,
 } from '../../../formats/certificates/certificate-request.ts';
-import { nameIn, newest } from '../../../formats/certificates/certificates.ts';
+import { type Certificate, nameIn, newest } from '../../../formats/certificates/certificates.ts';
+import { leftOutExtensions } from '../../../formats/certificates/extensions.ts';
 import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
 import { type KeyAttributes, type KeyRef, renamed } from '../../../keys/key-record.ts';
 import { otherRequestNames } from '../../../keys/request-names.ts';
 import type { LastingArgsOf } from '../../../schema/shape.ts';
+import { readRegularFile } from '../../../storage/read-file.ts';
 import { nameProblem } from '../../../storage/write-file.ts';
+import type { Finding, Outputs } from '../../adapter.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done, note } from '../action.ts';
 import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
@@ -118,6 +123,21 @@ async function signedBy(key: SigningKey, toSign: Uint8Array): Promise<string | n
   return isDer || holds('ieee-p1363') ? signedRequest(toSign, { type, hash, signature, isDer }) : null;
 }
 
+function notesAbout(old: Certificate): readonly Finding[] {
+  const same = note(`its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`);
+  const leftOut = leftOutExtensions(certificateFields(old.der).extensions);
+  if (leftOut.length === 0) return [same];
+  const names = leftOut.join(', ');
+  return [same, note(`its CSR leaves out these extensions, so ask your CA for those that you need: ${names}`)];
+}
+
+/** Without an old certificate, only the journal keeps the request after people have moved its file. */
+function outputsFor(file: string, { certificates }: Partial<Args>): Outputs {
+  if (certificates !== undefined && newest(certificates) !== undefined) return { request: file };
+  const info = verifiedRequestInfo(readRegularFile(file).toString('latin1'));
+  return info === null ? { request: file } : { request: file, content: { der: Buffer.from(info).toString('base64') } };
+}
+
 export const requestCertificateBy = <Connection extends ActingConnection>(
   signer: Signer<Connection>,
 ): Action<Connection> =>
@@ -139,10 +159,7 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       // come from the playbook.
       identityFor(args);
       const old = args.certificates === undefined ? undefined : newest(args.certificates);
-      const asked =
-        old === undefined
-          ? []
-          : [note(`its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`)];
+      const asked = old === undefined ? [] : notesAbout(old);
       return ref === undefined ? asked : [{ level: 'missing', reason: 'its CSR is missing' }, ...asked];
     },
     async perform(connection, { args }) {
@@ -162,12 +179,12 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       // Another run may have written to the same temporary file.
       if (!isSame(await REQUESTS.read(file), key.spki))
         throw new KeyferryError('file-unreadable', taken(file), { scope: 'item' });
-      return done({ request: file });
+      return done(outputsFor(file, args));
     },
     async reconcile(connection, { args }) {
       const { spki } = await signer.keyOf(connection, args.key);
       await REQUESTS.removeUnfinished(args.path);
       const request = await existingRequest(args.path, spki, args.like);
-      return request === undefined ? ABSENT : applied(done({ request }));
+      return request === undefined ? ABSENT : applied(done(outputsFor(request, args)));
     },
   });

@@ -71,7 +71,7 @@ async function issuedCertificate(key: GoingKey): Promise<Proof | undefined> {
   const roles = await on.rolesOf(locator);
   if (roles.some(isIssued)) return key.stays.seen(on.bound, 'a certificate that a CA has issued for its successor');
   if (roles.length > 0) return undefined;
-  const file = (await certificateFiles(key, on, locator)).find(({ role }) => isIssued(role));
+  const file = (await certificateFiles(key, on, locator)).counting.find(({ role }) => isIssued(role));
   return file && key.stays.certificateFile(file.path);
 }
 

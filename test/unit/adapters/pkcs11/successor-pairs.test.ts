@@ -184,7 +184,10 @@ describe('request-certificate', () => {
     withDevice({}, async (device) => {
       const path = join(dir, 'once.csr');
       const { call, key, result } = await request(device, path);
-      expect(await result).toEqual({ outputs: { request: path }, violations: [] });
+      expect(await result).toEqual({
+        outputs: { request: path, content: { der: expect.any(String) } },
+        violations: [],
+      });
       const text = readFileSync(path, 'latin1');
       const { outputs } = await device.perform({ action: 'export-public-key', args: { key } });
       const spki = createPublicKey((outputs.pem as { pem: string }).pem).export({ type: 'spki', format: 'der' });

@@ -1,0 +1,124 @@
+/** Tests what a CSR copies from a certificate of `openssl`, and which answers of a CA count as different. */
+import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { derElement, TAG } from '../../../../src/encoding/der.ts';
+import { certificateFields } from '../../../../src/formats/certificates/certificate-fields.ts';
+import { identityOf } from '../../../../src/formats/certificates/certificate-request.ts';
+import { changesIn } from '../../../../src/formats/certificates/compare-certificate.ts';
+import { leftOutExtensions } from '../../../../src/formats/certificates/extensions.ts';
+import { distinguishedName } from '../../../../src/formats/certificates/names.ts';
+import { namePart } from '../../../../src/formats/certificates/x509-parts.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'keyferry-compare-'));
+const openssl = (...args: readonly string[]): Buffer => execFileSync('openssl', args, { cwd: dir, stdio: 'pipe' });
+beforeAll(() => {
+  for (const name of ['one', 'two', 'own'])
+    openssl(...`req -x509 -newkey ed25519 -nodes -subj /CN=${name} -keyout ${name}.key -out ${name}.pem`.split(' '));
+});
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
+
+type Fields = Readonly<Record<string, string | null>>;
+
+const OLD: Fields = {
+  subject: '/O=Example/CN=Shop',
+  issuer: 'one',
+  subjectAltName: 'DNS:shop.example,IP:192.0.2.1',
+  keyUsage: 'critical,digitalSignature,keyCertSign',
+  extendedKeyUsage: 'serverAuth',
+  basicConstraints: 'critical,CA:TRUE,pathlen:1',
+  nameConstraints: 'critical,permitted;DNS:a.example,permitted;DNS:b.example,excluded;DNS:x.a.example',
+  certificatePolicies: '1.2.3.4',
+  policyMappings: '1.2.3.4:1.2.3.5',
+  policyConstraints: 'critical,requireExplicitPolicy:1',
+  inhibitAnyPolicy: 'critical,1',
+  tlsfeature: 'status_request',
+};
+
+/** Returns the old certificate with these changes. Null removes an extension, or makes it self-signed. */
+function certificate(changes: Fields = {}): Uint8Array {
+  const { subject, issuer, ...extensions } = { ...OLD, ...changes };
+  const signer = issuer ? ['-CA', `${issuer}.pem`, '-CAkey', `${issuer}.key`] : [];
+  const added = Object.entries(extensions).flatMap(([name, value]) => (value ? ['-addext', `${name}=${value}`] : []));
+  const pem = openssl(
+    'req',
+    '-x509',
+    '-config',
+    '/dev/null',
+    '-key',
+    'own.key',
+    '-subj',
+    `${subject}`,
+    ...signer,
+    ...added,
+  );
+  return new X509Certificate(pem).raw;
+}
+
+function differences(answer: Fields, before: Fields = {}): readonly string[] {
+  const old = certificate(before);
+  const changes = changesIn(certificate(answer), { ...identityOf(old), issuer: certificateFields(old).issuer });
+  return changes.map(({ name, text }) => `${name}: ${text}`);
+}
+
+it('a CSR copies each restriction exactly, and names only what neither the issuer nor the key owns', () => {
+  const old = certificate({
+    crlDistributionPoints: 'URI:http://ca.example/crl',
+    authorityInfoAccess: 'OCSP;URI:http://ca.example',
+    subjectKeyIdentifier: 'hash',
+    nsComment: 'text',
+    '1.2.840.99999.1': 'critical,DER:0500',
+  });
+  const { extensions } = certificateFields(old);
+  expect(identityOf(old).extensions).toEqual(extensions.slice(0, Object.keys(OLD).length - 2));
+  expect(leftOutExtensions(extensions)).toEqual(['Netscape comment', '1.2.840.99999.1 (critical)']);
+});
+
+it.each<readonly [Fields, RegExp]>([
+  [{ subject: '/CN=Shop' }, /^subject: .*"CN=Shop" instead of "CN=Shop, O=Example"/],
+  [{ issuer: 'two' }, /^issuer: .*"CN=two" instead of "CN=one"/],
+  [{ subjectAltName: null }, /^names: lacks the names shop.example, 192.0.2.1$/],
+  [{ keyUsage: 'keyCertSign' }, /^uses: .* digitalSignature$/],
+  [{ extendedKeyUsage: 'clientAuth' }, /^uses: .* serverAuth$/],
+  [{ basicConstraints: 'CA:FALSE' }, /^uses: .* CA$/],
+  [{ basicConstraints: 'CA:TRUE' }, /^restrictions: .* path length$/],
+  [{ nameConstraints: 'critical,permitted;DNS:a.example,permitted;DNS:b.example' }, /requested name constraints$/],
+  [{ nameConstraints: `${OLD.nameConstraints},permitted;DNS:c.example` }, /requested name constraints$/],
+  [{ certificatePolicies: '1.2.3.9' }, /^restrictions: .* certificate policies$/],
+  [{ policyMappings: null }, /^restrictions: .* policy mappings$/],
+  [{ policyConstraints: 'critical,requireExplicitPolicy:2' }, /^restrictions: .* policy constraints$/],
+  [{ inhibitAnyPolicy: '1' }, /^restrictions: .* critical flag of the inhibit anyPolicy$/],
+  [{ tlsfeature: null }, /^restrictions: .* TLS features$/],
+])('%j is a difference', (answer, difference) => {
+  expect(differences(answer)).toEqual([expect.stringMatching(difference)]);
+});
+
+it('the right to be a CA is a difference if nobody has asked for it', () => {
+  expect(differences({}, { basicConstraints: 'CA:FALSE' })).toEqual([expect.stringMatching(/^restrictions: is a CA/)]);
+});
+
+it('order, case, additional names and stricter limits are no differences', () => {
+  const answer = {
+    subject: '/CN=SHOP/O=Example',
+    subjectAltName: 'IP:192.0.2.1,DNS:www.shop.example,DNS:Shop.Example',
+    basicConstraints: 'critical,CA:TRUE,pathlen:0',
+    nameConstraints: 'critical,permitted;DNS:b.example,permitted;DNS:a.example,excluded;DNS:x.a.example',
+    inhibitAnyPolicy: 'critical,0',
+  };
+  expect(differences(answer)).toEqual([]);
+});
+
+it('the issuer does not count if the old or the new certificate is self-signed', () => {
+  expect([differences({}, { issuer: null }), differences({ issuer: null })]).toEqual([[], []]);
+});
+
+it('a name is the same in every string type', () => {
+  const formOf = (text: string, tag: number): string =>
+    distinguishedName(derElement(TAG.SEQUENCE, namePart('550403', text, tag))).form;
+  expect(
+    new Set([formOf('ab', TAG.UTF8_STRING), formOf('ab', TAG.PRINTABLE_STRING), formOf('\0a\0b', 0x1e)]).size,
+  ).toBe(1);
+});
