@@ -318,6 +318,8 @@ export interface NewName {
   readonly label?: string | undefined;
   /** In lower-case hex. */
   readonly id?: string | undefined;
+  /** Set if the files of an earlier successor have the usual names already. */
+  readonly hasIdInFileNames?: true;
 }
 
 /** Returns the key as its copy or successor will be named. */

@@ -57,13 +57,12 @@ export class RemainingWork {
       else if (object.result.finding !== 'only-here') this.#own.push({ object, obstacle: undefined });
       else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : inputOf(object, stageTasks) });
     }
-    const own = this.#own.map(({ object }) => object);
     const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
     this.#work = work;
     this.#planned = [...stageTasks.inputs, ...options];
     this.#lacksOption = options.length > 0;
     this.#remarks = {
-      certificates: [...ignoredFiles(planned), ...lostRequests(work, own, listed)],
+      certificates: ignoredFiles(planned),
       decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
     };
   }
@@ -71,9 +70,10 @@ export class RemainingWork {
   tasksIn(context: Context): readonly Task[] {
     const objects = this.#own.map(({ object, obstacle }) => ({ ...checkedObject(object, context.ledger), obstacle }));
     const { tasks } = openWorkOf(objects, { ...context, attempt: { lacksOption: this.#lacksOption } });
+    const lost = lostRequests(this.#work, this.#own, context);
     return mergeTasks(tasks, [...this.#planned, ...this.#unlisted(context)]).map((task) => ({
       ...task,
-      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? [])],
+      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? []), ...(task.kind === 'certificates' ? lost : [])],
     }));
   }
 
@@ -123,25 +123,34 @@ function ignoredFiles({ documents }: PlannedStages): readonly string[] {
  */
 function lostRequests(
   { migration }: OpenMigration,
-  objects: readonly CheckedObject[],
-  listed: Attempt['listed'],
+  objects: readonly OwnObject[],
+  { ledger, migration: { choices } }: Context,
 ): readonly string[] {
   const { requests, from, to } = migration;
   const lost: KeyView[] = [];
-  for (const object of objects) {
+  for (const { object } of objects) {
     if (!('key' in object) || object.result.finding !== 'uncertified' || object.result.changed !== undefined) continue;
     const { locator } = object.key;
-    const { label = labelText(locator.label) ?? '', id = locator.id } =
-      listed?.get(locatorName(locator))?.newName ?? {};
+    const listed = choices.newNameOf(locator);
+    const successor = ledger.find(object.key)?.successor?.locator ?? locator;
+    // A key service changes the name of a successor, and the file has the name that the plan has given it.
+    const isAdopted = choices.namedSuccessorOf(locator) !== undefined;
+    const label = (isAdopted ? undefined : listed?.label) ?? labelText((isAdopted ? successor : locator).label) ?? '';
+    const ids = [listed?.id ?? locator.id, successor.id];
     const key = { label, id: locator.id, certificateLabel: object.key.certificateLabel };
-    const names = [`${keyFileName(key)}.csr`, `${keyFileName(key, id)}.csr`];
-    if (label === '') names.push(...otherRequestNames([locator.id, id]));
+    const names = [undefined, ...ids].map((id) => `${keyFileName(key, id)}.csr`);
+    if (label === '') names.push(...otherRequestNames([locator.id, ...ids]));
     if (!names.some((name) => existsSync(join(requests, name)))) lost.push(object.key);
   }
   const first = lost[0]?.locator.label;
   if (first === undefined) return [];
-  const inputs = [`prefix=${labelText(first) ?? first}`, `folder=${here(requests)}`].map(quoted).join(' -i ');
-  const command = `keyferry run ${STAGES['replace-pairs']} --device source=${from} --device target=${to} -i ${inputs}`;
+  const run = `keyferry run ${STAGES['replace-pairs']} --device source=${from} --device target=${to}`;
+  const folder = `-i ${quoted(`folder=${here(requests)}`)}`;
+  // An empty prefix would select all key pairs.
+  const command =
+    first === ''
+      ? `${run} ${folder} --keys LIST, where LIST has the id of the key`
+      : `${run} -i ${quoted(`prefix=${labelText(first) ?? first}`)} ${folder}`;
   return [
     `The folder ${here(requests)} has no CSR for ${firstNames(lost.map(shownName), 3)}. To write a lost CSR again, run: ${command}`,
   ];

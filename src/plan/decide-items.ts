@@ -232,6 +232,7 @@ async function previewGroup<Item extends Candidate>(
       return candidate.problem === undefined ? draft : [];
     });
     await findEarlierCopies(asked, context);
+    await findCopiesOfRetired(asked, context);
     await previewItems(asked, context);
     const skipped = asked.filter(({ action }) => action === 'skip');
     await inParallel(skipped, keysAtOnce(context.devices.values()), (draft) => noteRefutation(draft, context));
@@ -309,6 +310,21 @@ async function findEarlierCopies(
     draft.comparedBy = copy.fingerprint.method;
   };
   await inParallel(drafts, keysAtOnce(devices.values()), findCopy);
+}
+
+/** A key service chooses the usage of a copy by the uses of its source, and a retired key has lost those. */
+async function findCopiesOfRetired(
+  drafts: readonly Draft[],
+  { playbook: { over, each }, gate, devices, migration }: PreviewContext,
+): Promise<void> {
+  const isImporting = each.some(({ spec }) => spec.establishes === 'service-copy');
+  if (gate === undefined || migration === undefined || over?.kind !== 'keys' || !isImporting) return;
+  await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
+    const { record } = draft;
+    if (record === null || gate.ledger.find(record)?.isSwitchedOff !== true) return;
+    const { on, isService } = (await gate.findCopy(over.from, record)) ?? {};
+    if (isService) conclude(draft, 'duplicate', `already on ${on?.bound.settings.name}, and retired`);
+  });
 }
 
 async function previewItems(drafts: readonly Draft[], context: PreviewContext): Promise<void> {

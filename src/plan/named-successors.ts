@@ -85,15 +85,17 @@ async function findNamed(
   const owner = owners.get(locatorName(key));
   if (owner !== undefined && locatorName(owner) !== locatorName(record.locator))
     return { problem: `the key "${name}" under adopt-successor already stands for the ${inWords(owner)}` };
+  const former = await recordedSuccessor(gate.ledger, record, target);
   const newName = newNameOf(record.locator, key);
-  return { locator: key, source: { ...source, newName }, ...(await formerSuccessor(record, name, search)) };
+  if (former === null || hasName(former.locator, name)) return { locator: key, source: { ...source, newName } };
+  const ownFiles = former.locator.label === key.label && ({ ...newName, id: key.id, hasIdInFileNames: true } as const);
+  const verdict = aboutFormer(record, former.locator, search);
+  return { locator: key, source: { ...source, newName: ownFiles || newName }, ...verdict };
 }
 
 /** Says whether the named key may take the place of a successor that the old key has already. */
-async function formerSuccessor(old: KeyRecord, name: string, { target, gate }: Search): Promise<Partial<Candidate>> {
-  const former = await recordedSuccessor(gate.ledger, old, target);
-  if (former === null || hasName(former.locator, name)) return {};
-  const [key, device] = [`the ${inWords(former.locator)}`, target.settings.name];
+function aboutFormer(old: KeyRecord, former: Locator, { target, gate }: Search): Partial<Candidate> {
+  const [key, device] = [`the ${inWords(former)}`, target.settings.name];
   const hasIt = `it has a successor on ${device} already, ${key}`;
   if (old.class !== 'private')
     return { problem: `${hasIt}, and data may be encrypted under that key; empty its cell under adopt-successor` };

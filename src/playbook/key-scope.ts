@@ -19,8 +19,12 @@ type Field = (record: KeyRecord, newName: NewName | undefined) => string | numbe
 const newLabelOf = ({ label }: KeyRecord, newName: NewName | undefined): string => newName?.label ?? label;
 
 function fileNameOf(record: KeyRecord, newName: NewName | undefined, addedId?: string): string {
-  const { id, certificateLabel } = record;
-  return keyFileName({ label: newLabelOf(record, newName), id, certificateLabel }, addedId);
+  const { certificateLabel } = record;
+  const ownId = newName?.hasIdInFileNames ? newName.id : undefined;
+  return keyFileName(
+    { label: newLabelOf(record, newName), id: ownId ?? record.id, certificateLabel },
+    ownId ?? addedId,
+  );
 }
 
 const FIELDS: Readonly<Record<string, Field>> = {

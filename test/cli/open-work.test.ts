@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
 import { runCli } from '../support/cli-in-process.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
 import { lastBlockOn, pasted } from '../support/pasted-block.ts';
 
 const DAY_MS = 86_400_000;
@@ -150,4 +150,13 @@ test('--cut-over asks on a terminal before it records its statement, and asks no
   );
   expect([declined.code, (await fixture.keyferry('check')).code]).toEqual([4, 5]);
   expect(await onScreen('y')).toMatchObject({ code: 0, stdout: expect.stringContaining('Recorded:') });
+});
+
+test('migrate has no work for a key in KMS that has been retired since', async () => {
+  const fixture = new MigrationFixture(TO_KMS.replaceAll('yubihsm', 'pkcs11'));
+  await fixture.fill('sign-', 1, { type: 'ec-p256' });
+  fixture.describe(`escrow: spare\n${STATED}`);
+  await fixture.migrate(0, '--allow-plaintext');
+  await fixture.retire(0, 1);
+  expect(work(await fixture.migrate(0))).toEqual({});
 });

@@ -1,6 +1,6 @@
 /** Successors that get an id of their own, and successors that an application has generated itself. */
 import { randomBytes } from 'node:crypto';
-import { renameSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
@@ -113,12 +113,11 @@ test('a named pair takes the place of a generated successor, which stays', async
   expect(work(await fixture.retire(4, 1))).toEqual({});
   expect(dueIn(await fixture.migrate(4))).toEqual(['rollover']);
   await generate(fixture, 'target', pair('zone', '0b0c'));
-  // The files of the generated successor have the same names, and are never overwritten.
-  expect(await reasonOf(fixture)).toContain('move it to another folder');
-  renameSync(join(fixture.dir, 'requests'), join(fixture.dir, 'earlier-requests'));
   const { code, stdout } = await fixture.keyferry('migrate', '--yes');
   expect([code, stdout]).toEqual([0, expect.stringContaining(`(id ${generated}), stays on target`)]);
   expect(await idsOn(fixture)).toEqual(['0b0c', generated].sort());
+  const files = ['zone-0b0c.csr', 'zone-0b0c.pub.pem', 'zone.csr', 'zone.pub.pem'];
+  expect(readdirSync(join(fixture.dir, 'requests')).sort()).toEqual(files);
   expect((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout).toContain('0b0c');
   // The label fits both keys, so it does not say which of them the application uses.
   list(fixture, 'zone,zone');

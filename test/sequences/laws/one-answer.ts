@@ -90,8 +90,11 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
       .json as Partial<MigrationDocument>;
     const counts = (tasks: readonly OpenTask[] = []) => tasks.map(({ what, count }) => `${what} ${count}`);
     const due = openWork.filter(({ what, isDue }) => isDue && COUNTED.includes(what));
-    compare('The next step of migrate --dry-run', plain(plan.next), next);
-    compare('The next step of the library', plain(library.next), next);
+    // Only a plan reads the listed files, so only it sees that somebody has overwritten one.
+    const hasFileInTheWay = plan.stages?.some(({ noun, summary }) => noun === 'file' && summary.block > 0);
+    if (!hasFileInTheWay || next?.startsWith('migrate'))
+      compare('The next step of migrate --dry-run', plain(plan.next), next);
+    compare('The next step of the library', plain(library.next), plain(plan.next));
     compare('The open work of the library', counts(library.openWork), counts(plan.openWork));
     compare(
       'What migrate --dry-run lacks',

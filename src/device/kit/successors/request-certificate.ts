@@ -166,7 +166,7 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       const { path: file } = args;
       const key = await signer.keyOf(connection, args.key);
       const existing = await existingRequest(file, key.spki, args.like);
-      if (existing !== undefined) return done({ request: existing });
+      if (existing !== undefined) return done(outputsFor(existing, args));
       if ((await REQUESTS.read(file)) === null) {
         const request = await signedBy(key, requestToSign(identityFor(args, key), key.spki));
         if (request === null)
