@@ -552,7 +552,10 @@ class RunFacts {
 }
 
 /** The name under which the plan has found the successor of a key. */
-function namesakeOf({ source, successorType, successorName }: StoredItem['item'], { locator }: KeyRecord): Locator {
+export function namesakeOf(
+  { source, successorType, successorName }: StoredItem['item'],
+  { locator }: KeyRecord,
+): Locator {
   const newName = source.kind === 'key' ? source.newName : undefined;
   return {
     ...renamed({ kind: 'key', device: '', locator, newName }).locator,

@@ -17,6 +17,7 @@ import type { LatestItem } from './latest-items.ts';
 import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
+import { ownerChanges } from './owner-changes.ts';
 import { attention, bullets, facts, type KeyRow, pageLines, signatureLines, table } from './page.ts';
 import { type WaveMember, waveTable } from './wave-table.ts';
 
@@ -118,6 +119,7 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
   const period =
     first === undefined || last === undefined ? '' : ` · ${time(first.startedAt)} to ${time(last.startedAt)}`;
   const waves = wavesOf(latest.all);
+  const changes = ownerChanges(all, overview);
   const filled = filledColumns(latest.all);
   const shown = (cells: readonly string[]): readonly string[] => cells.filter((_, at) => filled.has(at));
   yield* pageLines({
@@ -133,6 +135,7 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
       ...(waves === null ? [] : [['The waves that runs have worked on', waves] as const]),
       ['Who approved what', approvalsOfAll(records, overview)],
       ['Keys that did not simply move', exceptionsOf(overview)],
+      ...(changes === null ? [] : [['What the owners of applications must change', changes] as const]),
       ['Devices', devicesOf(records)],
       ['Runs', runsOf(records)],
       ['Notes', notesOf(latest.all, pageFacts)],

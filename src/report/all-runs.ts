@@ -6,20 +6,23 @@
 import { targetKeyOf } from '../journal/journal.ts';
 import { isEscrow } from '../plan-model/model.ts';
 import { Exposures } from '../standing/exposures.ts';
+import { isOtherSuccessor } from '../standing/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../standing/run-record.ts';
+import { SuccessorFiles } from '../standing/successor-files.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
 import { type LatestItem, LatestItems } from './latest-items.ts';
-import { type Mapping, type Mappings, mappingsOf } from './mapping.ts';
+import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
   readonly latest = new LatestItems();
   readonly exposures = new Exposures();
+  readonly successorFiles = new SuccessorFiles();
   readonly records: RunRecord[] = [];
   /** Messages about runs whose journals cannot be read. */
   readonly unreadable: string[] = [];
-  readonly #mapped = new Map<string, Mapping>();
+  readonly #mapped = new Map<string, MappedKey>();
   readonly #isMapping: boolean;
 
   /**
@@ -31,26 +34,33 @@ export class AllRuns {
   }
 
   get mappings(): Mappings {
-    return { runs: this.records.map(({ run }) => run), keys: this.#mapped.values() };
+    return { runs: this.records.map(({ run }) => run), keys: this.#mappingRows() };
   }
 
   /** Reads all keys of the record, so its journal must be open. */
   async add(record: RunRecord): Promise<void> {
     this.records.push(record);
-    if (this.#isMapping) {
-      // Applications must not be pointed to the escrow device.
-      if (isEscrow(record.plan)) return;
-      for await (const mapping of mappingsOf(record).keys) {
-        const { old_device, old_id, label, class: keyClass, type, new_device } = mapping;
-        const identity = JSON.stringify([old_device, old_id, label, keyClass, type, new_device]);
-        // The run that brought the key there knows its alias and its CSR. A later run that only found
-        // it does not.
-        if (mapping.outcome !== 'already there' || !this.#mapped.has(identity)) this.#mapped.set(identity, mapping);
-      }
-      return;
-    }
+    await this.successorFiles.add(record);
+    if (this.#isMapping) return await this.#addMapped(record);
     await this.latest.add(record);
     await this.exposures.add(record);
+  }
+
+  async #addMapped(record: RunRecord): Promise<void> {
+    // Applications must not be pointed to the escrow device.
+    if (isEscrow(record.plan)) return;
+    for await (const key of mappedKeysOf(record)) {
+      const { old_device, old_id, label, class: keyClass, type, new_device } = key.names;
+      const identity = JSON.stringify([old_device, old_id, label, keyClass, type, new_device]);
+      const earlier = this.#mapped.get(identity);
+      // The run that brought the key there knows its alias and its CSR. A later run that only found it does not.
+      if (earlier === undefined || !key.isFound || isOtherSuccessor(key.arrival, earlier.arrival))
+        this.#mapped.set(identity, key);
+    }
+  }
+
+  *#mappingRows(): Iterable<Mapping> {
+    for (const key of this.#mapped.values()) yield mappingOf(key, this.successorFiles);
   }
 }
 

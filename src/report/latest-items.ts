@@ -12,6 +12,7 @@ import type { Locator } from '../keys/key-record.ts';
 import { compactItem } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { shownOutcome, workOf } from '../plan-model/work.ts';
+import { arrivalOf, isOtherSuccessor } from '../standing/key-arrival.ts';
 import type { RunRecord } from '../standing/run-record.ts';
 import { listed } from './migration-plan-lines.ts';
 
@@ -54,7 +55,7 @@ export class LatestItems {
     for await (const stored of items()) {
       const { source } = stored.item;
       const earlier = source.kind === 'key' ? index.keys.get(source.record.locator) : index.files.get(source.path);
-      if (!saysMore(stored, earlier?.stored)) continue;
+      if (!saysMore(stored, earlier?.stored) && !hasOtherSuccessor({ stored, plan }, earlier)) continue;
       previous = withSharedParts(stored, previous);
       const { wave, owner } = listed(source.kind === 'key' ? source : {});
       const latest = { run, plan, word, stored: previous, wave: sharedText(wave), owner: sharedText(owner) };
@@ -81,6 +82,10 @@ function saysMore({ state }: StoredItem, earlier: StoredItem | undefined): boole
   if (state === 'pending') return earlier.state === 'pending';
   return state !== 'skipped' || (earlier.state !== 'migrated' && earlier.state !== 'replaced');
 }
+
+/** An adopted key can take the place of a generated successor. */
+const hasOtherSuccessor = ({ stored, plan }: Pick<LatestItem, 'stored' | 'plan'>, earlier?: LatestItem): boolean =>
+  earlier !== undefined && isOtherSuccessor(arrivalOf(stored, plan), arrivalOf(earlier.stored, earlier.plan));
 
 /** Items that were read from a journal have their own copies of everything that most keys have in common. */
 function withSharedParts(stored: StoredItem, previous: StoredItem | undefined): StoredItem {

@@ -2,12 +2,17 @@
  * Lists the old and the new place of each key, for people who have to change the applications. The formats are CSV,
  * JSON and variables (.env). Only keys that are on the target are listed. The column `outcome` says `replaced` if a
  * successor is there, which cannot decrypt the data of the old key. The column `request` has the path of the
- * CSR for a new key.
+ * CSR for a new key. The columns from `owner` on have the facts that the page of a migration shows for each owner.
  */
-import type { StoredItem } from '../journal/journal.ts';
-import { type KeyRef, labelText } from '../keys/key-record.ts';
-import { outcomeOf, type RunRecord, targetOf } from '../standing/run-record.ts';
+import { isAlreadyThere, type StoredItem } from '../journal/journal.ts';
+import { compactLocator } from '../keys/compact-record.ts';
+import { labelText } from '../keys/key-record.ts';
+import { arrivalOf, type KeyArrival } from '../standing/key-arrival.ts';
+import { outcomeOf, type RunRecord } from '../standing/run-record.ts';
+import type { SuccessorFiles } from '../standing/successor-files.ts';
 import { csvCell } from './csv.ts';
+import { keyLocation } from './key-location.ts';
+import { listed } from './migration-plan-lines.ts';
 
 export const MAPPING_COLUMNS = [
   'label',
@@ -23,6 +28,12 @@ export const MAPPING_COLUMNS = [
   'new_type',
   'outcome',
   'request',
+  'owner',
+  'old_location',
+  'new_location',
+  'same_key',
+  'public_key',
+  'certificate',
 ] as const;
 export type Mapping = Readonly<Record<(typeof MAPPING_COLUMNS)[number], string>>;
 
@@ -32,34 +43,70 @@ export interface Mappings {
   readonly keys: Iterable<Mapping> | AsyncIterable<Mapping>;
 }
 
-export const mappingsOf = (record: RunRecord): Mappings => ({ runs: [record.run], keys: keysOf(record) });
+/** A key that a run has left on a target. Its row is written only when it is needed, because URIs take much memory. */
+export interface MappedKey {
+  readonly names: Omit<Mapping, 'old_location' | 'new_location' | 'same_key' | 'certificate'>;
+  readonly old: Pick<KeyArrival, 'device' | 'locator'>;
+  readonly arrival: KeyArrival;
+  /** True if the target had the key or its successor before the run. */
+  readonly isFound: boolean;
+}
 
-function mappingOf(record: RunRecord, stored: StoredItem): Mapping | null {
-  const { item, state } = stored;
-  if (item.source.kind !== 'key' || !['migrated', 'replaced', 'skipped'].includes(state) || targetOf(stored) === null)
-    return null;
-  const target = stored.target as Pick<KeyRef, 'device' | 'locator'>;
-  const { label, class: keyClass, type, locator } = item.source.record;
-  const nameOf = (isWanted: (device: RunRecord['devices'][number]) => boolean): string =>
-    record.devices.find(isWanted)?.name ?? '';
-  const { arn = '', alias = '', request = '' } = record.textsOf(item.index);
-  return {
-    ...{ label, class: keyClass, type, arn, alias, request },
-    old_device: nameOf(({ serial }) => serial === locator.serial),
+export const mappingsOf = (record: RunRecord): Mappings => ({ runs: [record.run], keys: rowsOf(record) });
+
+async function* rowsOf(record: RunRecord): AsyncIterable<Mapping> {
+  for await (const key of mappedKeysOf(record)) yield mappingOf(key);
+}
+
+export async function* mappedKeysOf(record: RunRecord): AsyncIterable<MappedKey> {
+  for await (const stored of record.items()) {
+    const key = mappedKeyOf(record, stored);
+    if (key !== null) yield key;
+  }
+}
+
+function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKey | null {
+  const { source, index } = stored.item;
+  const arrival = arrivalOf(stored, plan);
+  if (source.kind !== 'key' || arrival === null) return null;
+  const { label, class: keyClass, type, locator } = source.record;
+  const device = plan.devices.find(({ serial }) => serial === locator.serial);
+  const { arn = '', alias = '', request = '', publicKey = '' } = textsOf(index);
+  const names = {
+    label,
+    class: keyClass,
+    type,
+    arn,
+    alias,
+    request,
+    old_device: device?.name ?? '',
     old_id: locator.id,
-    new_device: nameOf(({ role }) => role === target.device),
-    new_id: target.locator.id,
-    new_label: labelText(target.locator.label) ?? target.locator.label,
-    new_type: target.locator.type,
-    outcome: outcomeOf(stored),
+    new_device: arrival.device?.name ?? '',
+    new_id: arrival.locator.id,
+    new_label: labelText(arrival.locator.label) ?? arrival.locator.label,
+    new_type: arrival.locator.type,
+    outcome: arrival.sameKey === 'no' ? 'replaced' : outcomeOf(stored),
+    owner: listed(source).owner,
+    public_key: publicKey,
+  };
+  return {
+    names,
+    old: { device, locator: compactLocator(locator) },
+    arrival: { device: arrival.device, locator: compactLocator(arrival.locator), sameKey: arrival.sameKey },
+    isFound: isAlreadyThere(stored),
   };
 }
 
-async function* keysOf(record: RunRecord): AsyncIterable<Mapping> {
-  for await (const stored of record.items()) {
-    const mapping = mappingOf(record, stored);
-    if (mapping !== null) yield mapping;
-  }
+/** `files` has the files that other runs have written or stored. */
+export function mappingOf({ names, old, arrival }: MappedKey, files?: SuccessorFiles): Mapping {
+  const { publicKey = '', certificate = '' } = files?.of(arrival.locator) ?? {};
+  return Object.assign({}, names, {
+    old_location: keyLocation(old.device, old.locator),
+    new_location: keyLocation(arrival.device, arrival.locator),
+    same_key: arrival.sameKey,
+    public_key: publicKey || names.public_key,
+    certificate,
+  });
 }
 
 export const MAPPING_START = MAPPING_COLUMNS.slice(0, 3).join(',');
@@ -70,9 +117,11 @@ export async function* mappingCsv({ keys }: Mappings): AsyncIterable<string> {
 }
 
 export async function* mappingJson({ runs, keys }: Mappings): AsyncIterable<string> {
-  const listed: Mapping[] = [];
-  for await (const mapping of keys) listed.push(mapping);
-  yield JSON.stringify({ ...(runs.length === 1 ? { run: runs[0] } : { runs }), keys: listed });
+  // Texts take less memory than the objects that they describe.
+  const rows: string[] = [];
+  for await (const mapping of keys) rows.push(JSON.stringify(mapping));
+  const head = runs.length === 1 ? `"run":${JSON.stringify(runs[0])}` : `"runs":${JSON.stringify(runs)}`;
+  yield `{${head},"keys":[${rows.join(',')}]}`;
 }
 
 export const ENV_START = '# keyferry ';

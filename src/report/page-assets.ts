@@ -66,6 +66,8 @@ th { font-weight: 600; }
 .keys { font-size: .8125rem; }
 .keys td, .keys th { padding-right: .75rem; white-space: normal; }
 .keys td:first-child:not(.long), .keys td:nth-child(2):not(.long) { white-space: nowrap; }
+.changes dl { grid-template-columns: 4.75rem 1fr; gap: 0 .5rem; } .changes td:last-child { width: 70%; }
+.changes th { white-space: normal; overflow-wrap: anywhere; }
 th[colspan] { white-space: normal; color: var(--text); padding-top: .75rem; }
 tbody:last-child tr:last-child td { border-bottom: 0; }
 th button { all: unset; cursor: pointer; }

@@ -2,8 +2,8 @@
 import { withoutTag } from '../device/serial-numbers.ts';
 import { pkcs11Uri } from '../encoding/pkcs11-uri.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
-import { type KeyClass, labelText } from '../keys/key-record.ts';
-import type { PlanHead } from '../plan-model/model.ts';
+import { type KeyClass, type Locator, labelText } from '../keys/key-record.ts';
+import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 
 /** Plans record only the name of an adapter, and a report must work without loading it. */
@@ -23,7 +23,12 @@ export function targetUri(stored: StoredItem, plan: PlanHead): string | null {
   const locator = targetKeyOf(stored)?.locator;
   if (locator === undefined || !['migrated', 'replaced', 'skipped'].includes(stored.state)) return null;
   const device = plan.devices.find(({ serial }) => serial === locator.serial);
-  if (device === undefined || !PKCS11_ADAPTERS.includes(device.adapter) || !leavesKeys(plan)) return null;
+  return device === undefined || !leavesKeys(plan) ? null : uriOn(device, locator);
+}
+
+/** Returns null unless the device has PKCS#11. */
+export function uriOn(device: PlanDevice, locator: Locator): string | null {
+  if (!PKCS11_ADAPTERS.includes(device.adapter)) return null;
   // The serial number has the slot behind it if the module shows one number for several tokens.
   const [, serial = withoutTag(device.serial), slot] = /^(.*)@(\d+)$/.exec(device.serial) ?? [];
   return pkcs11Uri({
@@ -37,4 +42,4 @@ export function targetUri(stored: StoredItem, plan: PlanHead): string | null {
   });
 }
 
-const leavesKeys = (plan: PlanHead): boolean => ['move', 'replace'].includes(workOf(plan).kind);
+export const leavesKeys = (plan: PlanHead): boolean => ['move', 'replace'].includes(workOf(plan).kind);

@@ -1,12 +1,12 @@
 /** Reads the arguments of create-key and finds errors in them before KMS is called. */
 
 import { isLater } from '../../device/kit/check-arguments.ts';
+import { partitionOf } from '../../encoding/aws-partitions.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../keys/key-record.ts';
 import { ANYTHING, type LastingArgsOf, object, optional } from '../../schema/shape.ts';
 import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './actions/arguments.ts';
 import type { KmsConnection } from './connection.ts';
-import { partitionOf } from './identity.ts';
 import { type ImportableSpec, KEY_SPECS, KEY_USAGES, type KeyUsage, usagesOf } from './key-model.ts';
 import { type PolicyPeople, principalProblem, reviewPolicy, wizardPolicy } from './key-policy.ts';
 import { type Tags, tagProblems } from './key-tags.ts';

@@ -22,10 +22,13 @@ function stored(index: number, label: string, state: string, target: unknown): S
 const arrived = { device: 'target', locator: { ...locator, serial: 'NEW', id: '02' } };
 const record = {
   run: 'a-run',
-  devices: [
-    { role: 'source', name: 'old-hsm', serial: 'OLD' },
-    { role: 'target', name: 'new-hsm', serial: 'NEW' },
-  ],
+  plan: {
+    each: [],
+    devices: [
+      { role: 'source', name: 'old-hsm', serial: 'OLD', adapter: 'yubihsm' },
+      { role: 'target', name: 'new-hsm', serial: 'NEW', adapter: 'yubihsm' },
+    ],
+  },
   async *items() {
     yield stored(0, 'pay entry/1', 'migrated', arrived);
     yield stored(1, 'pay.entry.1', 'skipped', arrived);
@@ -44,9 +47,9 @@ async function linesOf(lines: AsyncIterable<string>): Promise<string[]> {
 
 it('lists the keys that are on the target, and no others', async () => {
   expect((await linesOf(mappingCsv(mappingsOf(record)))).slice(1)).toEqual([
-    'pay entry/1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,arn:1,alias/pay,aes,moved,',
-    'pay.entry.1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,already there,',
-    'stuck,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,replaced,pay.csr',
+    'pay entry/1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,arn:1,alias/pay,aes,moved,,,object 0x01,object 0x02,unproven,,',
+    'pay.entry.1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,already there,,,object 0x01,object 0x02,unproven,,',
+    'stuck,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,replaced,pay.csr,,object 0x01,object 0x02,no,,',
   ]);
   const [json = ''] = await linesOf(mappingJson(mappingsOf(record)));
   expect(JSON.parse(json)).toMatchObject({
