@@ -8,7 +8,7 @@ import { existsSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { describeMissing, describeNativePackage, findModule, findTool } from './softhsm-places.mjs';
-import { describeProgram, MODULE_PROGRAMS, PROGRAMS } from './test-programs.mjs';
+import { APPLICATION_PROGRAMS, describeProgram, MODULE_PROGRAMS, PROGRAMS } from './test-programs.mjs';
 
 const INSTALLER = fileURLToPath(new URL('install-package.sh', import.meta.url));
 const say = (lines) => process.stderr.write(`${lines.join('\n')}\n`);
@@ -63,6 +63,7 @@ const checks = [
   requireSoftHsm(),
   ...PROGRAMS.map(requireProgram),
   ...(process.argv.includes('--modules') ? MODULE_PROGRAMS.map(requireProgram) : []),
+  ...(process.argv.includes('--applications') ? APPLICATION_PROGRAMS.map(requireProgram) : []),
   requirePackage('koffi', (koffi) => koffi.load(null)),
 ];
 process.exitCode = checks.every(Boolean) ? 0 : 1;

@@ -6,4 +6,5 @@ export interface TestProgram {
 }
 export declare const PROGRAMS: readonly TestProgram[];
 export declare const MODULE_PROGRAMS: readonly TestProgram[];
+export declare const APPLICATION_PROGRAMS: readonly TestProgram[];
 export declare function describeProgram(program: TestProgram): readonly string[];

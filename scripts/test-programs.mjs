@@ -27,6 +27,11 @@ export const PROGRAMS = [
     why: "it writes Java's keystores, and signs with the keys that have moved out of them",
   },
   {
+    places: ['/usr/bin/jarsigner', '/usr/local/bin/jarsigner', '/opt/homebrew/opt/openjdk/bin/jarsigner'],
+    debianPackage: 'default-jdk-headless',
+    why: 'it signs and verifies archives before and after the migration of its key',
+  },
+  {
     places: ['/usr/bin/openssl', '/usr/local/bin/openssl', '/opt/homebrew/bin/openssl'],
     debianPackage: 'openssl',
     why: 'key material is wrapped and approvals are signed with it',
@@ -109,6 +114,16 @@ export const MODULE_PROGRAMS = [
   { places: ['/usr/bin/gnome-keyring-daemon'], debianPackage: 'gnome-keyring' },
   { places: libraries('pkcs11/gnome-keyring-pkcs11.so'), debianPackage: 'gnome-keyring-pkcs11' },
 ].map((program) => ({ ...program, why: 'keys move between all PKCS#11 modules that Debian has' }));
+
+/** Only the soak tests in test/applications need these. `npm run pretest -- --applications` installs them. */
+export const APPLICATION_PROGRAMS = [
+  { places: ['/usr/sbin/nginx'], debianPackage: 'nginx', service: 'nginx' },
+  { places: ['/usr/sbin/keymgr'], debianPackage: 'knot', service: 'knot' },
+  { places: ['/usr/bin/kzonesign'], debianPackage: 'knot-dnssecutils' },
+  { places: ['/usr/sbin/ods-signerd'], debianPackage: 'opendnssec-signer', service: 'opendnssec-signer' },
+  { places: ['/usr/bin/ods-hsmutil'], debianPackage: 'libhsm-bin' },
+  { places: ['/usr/bin/ldns-verify-zone'], debianPackage: 'ldnsutils' },
+].map((program) => ({ ...program, why: 'real applications must keep working after the migration of their keys' }));
 
 /** Lines for people: what is missing, what it is for, and how to get it. */
 export function describeProgram({ places, debianPackage, why }) {

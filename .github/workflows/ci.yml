@@ -57,14 +57,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
-        run: npm ci && npm run pretest && chown -R node:node .
+        run: npm ci && npm run pretest:soak && chown -R node:node .
       - name: Run the soak tests without root
         run: |
           runuser -u node -- bash -euo pipefail -c '
             work=$(mktemp -d)
             source .ci/require-program.sh
             require_program vault vault
-            npm run test:soak -- --exclude "test/modules/**"
+            npm run test:soak -- --exclude "test/modules/**" --exclude "test/applications/opendnssec*"
           '
       # .ci/run gives the current Node only the tests that depend on the version.
       - name: Run npm test and three more long suites on the current Node without root
@@ -97,9 +97,10 @@ jobs:
     container:
       image: node:20.19.0-bookworm
       # openCryptoki keeps its token at fixed places, so its test mounts empty folders there. That needs root and these rights.
+      # The test of OpenDNSSEC runs here, because it mounts a folder for the socket of its signer.
       options: --init --tmpfs /dev/shm:rw,exec,size=8g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
-      - run: npm ci && npm run pretest -- --modules && npm run test:soak -- test/modules
+      - run: npm ci && npm run pretest -- --modules && npm run test:soak -- test/modules test/applications/opendnssec

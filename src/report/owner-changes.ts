@@ -87,7 +87,7 @@ function ownerRows(owner: string, changes: readonly Change[], limit: number, fil
   const sorted = changes.toSorted(
     (a, b) =>
       Number(b.isReplaced) - Number(a.isReplaced) ||
-      collator.compare(a.item.stored.item.label, b.item.stored.item.label),
+      collator.compare(labelOf(a.item.stored.item), labelOf(b.item.stored.item)),
   );
   const rows = sorted.slice(0, limit).map(({ item }) => changeRow(item, files));
   const hidden = changes.length - rows.length;

@@ -33,7 +33,7 @@ export function blockOf(page: string, language: string): string {
   return `${block.text}\n`;
 }
 
-function stepsIn({ language, info, text, line: opening }: Fence): readonly (PrintedCommand | PrintedFile)[] {
+export function stepsIn({ language, info, text, line: opening }: Fence): readonly (PrintedCommand | PrintedFile)[] {
   const [, verb, path] = /^(save|append)=(\S+)$/.exec(info) ?? [];
   if (path !== undefined) return [{ path, text: `${text}\n`, isAppended: verb === 'append' }];
   if (language !== 'sh' && language !== 'console') return [];
