@@ -116,12 +116,21 @@ export async function* mappingCsv({ keys }: Mappings): AsyncIterable<string> {
   for await (const mapping of keys) yield `${MAPPING_COLUMNS.map((name) => csvCell(mapping[name])).join(',')}\r`;
 }
 
+/** One line with 100,000 keys would need several hundred megabytes. */
+const KEYS_PER_LINE = 10_000;
+
 export async function* mappingJson({ runs, keys }: Mappings): AsyncIterable<string> {
-  // Texts take less memory than the objects that they describe.
-  const rows: string[] = [];
-  for await (const mapping of keys) rows.push(JSON.stringify(mapping));
   const head = runs.length === 1 ? `"run":${JSON.stringify(runs[0])}` : `"runs":${JSON.stringify(runs)}`;
-  yield `{${head},"keys":[${rows.join(',')}]}`;
+  let start = `{${head},"keys":[`;
+  let rows: string[] = [];
+  for await (const mapping of keys) {
+    if (rows.length === KEYS_PER_LINE) {
+      yield `${start}${rows.join(',')},`;
+      [start, rows] = ['', []];
+    }
+    rows.push(JSON.stringify(mapping));
+  }
+  yield `${start}${rows.join(',')}]}`;
 }
 
 export const ENV_START = '# keyferry ';

@@ -58,6 +58,17 @@ it('lists the keys that are on the target, and no others', async () => {
   });
 });
 
+it.each([
+  [0, 1],
+  [10_000, 1],
+  [10_001, 2],
+])('writes %i keys as one JSON document of %i lines', async (length, lineCount) => {
+  const keys = Array.from({ length }, (_, at) => ({ label: `${at}` }) as Mapping);
+  const lines = await linesOf(mappingJson({ runs: [], keys }));
+  expect(lines).toHaveLength(lineCount);
+  expect(JSON.parse(lines.join('\n'))).toEqual({ runs: [], keys });
+});
+
 it('writes each variable once, with a name that a shell accepts', async () => {
   expect((await linesOf(mappingEnv(mappingsOf(record)))).slice(1)).toEqual([
     'KEY_PAY_ENTRY_1=alias/pay',
