@@ -1,7 +1,6 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
 import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
@@ -203,7 +202,9 @@ async function judgedCertificates(work: Work): Promise<Limits['certificates']> {
   return await judgeCertificates(work, givenInputs(work));
 }
 
-/** The plan may have saved a stand-in for the folder of the CSRs; see `readStage`. All other inputs stay as saved. */
+/**
+ * The project may have moved, and earlier releases saved a stand-in for a missing folder. Other inputs stay as saved.
+ */
 function withFolder(pin: Pin, folder: string | undefined): Pin {
   if (folder === undefined) return pin;
   return { ...pin, head: { ...pin.head, inputs: { ...pin.head.inputs, folder } } };
@@ -216,10 +217,7 @@ export const planStage = async (work: Work, stage: Stage): Promise<Plan> => (awa
 
 /** Like `planStage`. The result has all that a run needs to start from this plan. */
 export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierPlan, 'since'>> {
-  // A plan must not create the folder for the CSRs. Until that folder exists, the plan checks the folder of the
-  // migration instead.
-  const folder = dirname(resolve(work.migration.file));
-  const options = await optionsFor(work, lacksFolder(stage) ? { ...stage, input: { ...stage.input, folder } } : stage);
+  const options = await optionsFor(work, stage);
   const bind = {
     options,
     concurrency: options.concurrency ?? null,

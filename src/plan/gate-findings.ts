@@ -1,7 +1,6 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
 
 import type { BoundDevice, Finding } from '../device/adapter.ts';
-import { RENAME } from '../device/kit/successors/kinds.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord, locatorName, renamed } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
@@ -183,7 +182,8 @@ export async function withNamesakeJudged(
 }
 
 function refusalOf(name: string, holder: BoundDevice, findings: readonly Finding[]): Finding {
-  const why = findings.find(({ level }) => level === 'block')?.reason.replace(`; ${RENAME}`, '');
+  // The rest of the reason is advice about another name for a generated key.
+  const why = findings.find(({ level }) => level === 'block')?.reason.split('; ')[0];
   return {
     level: 'block',
     reason: why === undefined ? cannotAdopt(name, holder) : `the key "${name}" cannot be adopted: ${why}`,

@@ -83,8 +83,10 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     const command = `keyferry ${begun.isOver ? 'retry' : 'resume'} ${begun.run}`;
     return { kind: 'skip', reason: `run ${begun.run} has begun to generate its successor; finish it with: ${command}` };
   }
-  if (question.isMigration && namedSuccessor === undefined)
-    return { kind: 'block', reason: `${taken}; ${rename}; ${waysToAdopt(question)}` };
+  if (question.isMigration && namedSuccessor === undefined) {
+    const adopt = `or name that key in the column adopt-successor; or adopt that key with: ${adoptingCommand(question)}`;
+    return { kind: 'block', reason: `${taken}; ${rename}; ${adopt}` };
+  }
   const reason =
     namedSuccessor === undefined
       ? `${name} already has a key with this label and id, and this run adopts it as the successor`
@@ -100,15 +102,6 @@ export const cannotAdopt = (name: string, { settings }: BoundDevice): string =>
 
 export const ADOPTION_WARNING =
   'this run adopts keys on the target as successors, although no run in this state directory has generated them; make sure that nobody else has or uses their material';
-
-function waysToAdopt(question: NamesakeQuestion): string {
-  const { old, scope, gate } = question;
-  // Until the folder for the CSRs exists, the plan of a migration has a stand-in for it.
-  const folder = 'folder' in scope.inputs ? gate?.ledger.choicesOf(old.locator.serial)[0]?.requests : undefined;
-  const inputs = folder === undefined ? scope.inputs : { ...scope.inputs, folder };
-  const command = adoptingCommand({ ...question, scope: { ...scope, inputs } });
-  return `or name that key in the column adopt-successor; or adopt that key with: ${command}`;
-}
 
 function adoptingCommand({ old, playbook, scope, devices }: NamesakeQuestion): string {
   const { name, file, inputs } = playbook;

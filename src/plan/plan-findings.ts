@@ -36,6 +36,9 @@ export async function planFindings(
     for (const finding of await previewOnce(step, context)) {
       // These findings concern single keys. They are reported by the preview of the items.
       if (finding.level === 'missing' || finding.outputs !== undefined) continue;
+      // A migration creates the folder for the CSRs just before its run, because a plan changes nothing.
+      if (finding.cause === 'missing-folder' && context.migration !== undefined && 'folder' in playbook.inputs)
+        continue;
       const isDecisive = finding.level === 'block' || finding.level === 'skip';
       (!isDecisive ? warnings : step === playbook.canary ? canaryBlocks : blocks).push(
         stepSentence(step, finding.reason),

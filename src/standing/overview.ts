@@ -92,8 +92,9 @@ export function overviewOf(runs: KnownRuns): Overview {
     milestones: milestonesOf(places, runs.ledger),
     assurances: assurancesOf(places, runs.ledger),
     sentence:
-      [...keySentences({ places, total, counts, waitingTimeEnds }, days), ...fileSentences(runs.ledger)].join(' ') ||
-      'No run has moved a key yet.',
+      [...keySentences({ places, total, counts, waitingTimeEnds, standing }, days), ...fileSentences(runs.ledger)].join(
+        ' ',
+      ) || 'No run has moved a key yet.',
     knowledge: knowledgeOf(runs.ledger),
     concerns,
     next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,
@@ -107,7 +108,13 @@ export function overviewOf(runs: KnownRuns): Overview {
 }
 
 function keySentences(
-  { places, total, counts, waitingTimeEnds }: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds'>,
+  {
+    places,
+    total,
+    counts,
+    waitingTimeEnds,
+    standing,
+  }: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
   days: number | undefined,
 ): readonly string[] {
   if (total === 0) return [];
@@ -117,6 +124,8 @@ function keySentences(
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
   const halfRetired = existing.filter(({ encryption, decryption }) => isOff(encryption) && !isOff(decryption)).length;
   const unused = existing.filter((entry) => retirementOf(entry) !== undefined);
+  // A key has only one place, but it can wait for its certificate and for its verifiers.
+  const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
   const waiting = (whose: string): string =>
     waitingTimeEnds === undefined ? '' : `, and ${whose} ${days} days of waiting end on ${dayOf(waitingTimeEnds)}`;
   const sentence = (many: number, one: string, several: string): readonly string[] =>
@@ -129,7 +138,11 @@ function keySentences(
       'Data may still need # old key.',
       'Data may still need # old keys.',
     ),
-    ...sentence(counts.openTrust, 'Verifiers may still need # old key.', 'Verifiers may still need # old keys.'),
+    ...sentence(
+      Math.max(counts.openTrust, trusted?.length ?? 0),
+      'Verifiers may still need # old key.',
+      'Verifiers may still need # old keys.',
+    ),
     ...sentence(counts.backedUp, '# is in a backup.', '# are in a backup.'),
     ...sentence(
       halfRetired,

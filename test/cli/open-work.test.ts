@@ -1,5 +1,5 @@
 /** The screens of a migration say what is left, and agree with each other. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
@@ -54,7 +54,7 @@ test('the plan of a pilot names what the later waves will ask for, and its file 
   const shown = await screenOf(fixture, 'plan', 'show', 'pilot.plan');
   const page = await screenOf(fixture, 'plan', 'show', 'pilot.plan', '--format', 'html');
   for (const { text } of plan.openWork ?? [])
-    expect([shown, page]).toEqual(Array(2).fill(expect.stringContaining(text)));
+    expect([shown, page.replaceAll('&#39;', "'")]).toEqual(Array(2).fill(expect.stringContaining(text)));
 });
 
 test('a statement that is missing after a plan file needs no new plan', async () => {
@@ -159,4 +159,13 @@ test('migrate has no work for a key in KMS that has been retired since', async (
   await fixture.migrate(0, '--allow-plaintext');
   await fixture.retire(0, 1);
   expect(work(await fixture.migrate(0))).toEqual({});
+});
+
+test('a file beside the migration does not block the key whose CSR will get its name', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('sign-', 1, { type: 'ec-p256', isExportable: false });
+  fixture.write('sign-0001.csr', 'the request of the old key');
+  await fixture.json(0, 'migrate', '--out', 'all.plan');
+  expect(existsSync(join(fixture.dir, 'requests'))).toBe(false);
+  expect(work(await fixture.migrate(4, 'all.plan'))).toEqual({ 'replace-pairs': 1 });
 });

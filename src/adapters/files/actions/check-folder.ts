@@ -1,5 +1,5 @@
 /** check-folder checks, before the first key, that the run can write to a folder. */
-import { constants } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
@@ -27,8 +27,10 @@ export const checkFolder = fileAction({
   /** Only the plan checks `without`, because a resumed run would find its own files. */
   async preview(_connection, { path: folder, without }) {
     if (folder === undefined) return [];
-    if (!(await canAccess(folder, constants.W_OK, 'folder')))
-      return [block(`keyferry cannot write to the folder ${folder}`)];
+    if (!(await canAccess(folder, constants.W_OK, 'folder'))) {
+      const refusal = block(`keyferry cannot write to the folder ${folder}`);
+      return [existsSync(folder) ? refusal : { ...refusal, cause: 'missing-folder' }];
+    }
     const existing = without === undefined ? [] : await sourceFiles(join(folder, without));
     const files = existing.length === 1 ? 'a file' : `${existing.length} files`;
     return existing.length === 0
