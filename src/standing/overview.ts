@@ -77,7 +77,7 @@ export function overviewOf(runs: KnownRuns): Overview {
   const concerns = concernsOf(runs, places, standing);
   const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
   const waitingTimeEnds = endOfWaitingTime(
-    places.keys.map(({ entry }) => entry),
+    places.keys.flatMap(({ entry, place }) => (place === 'needsAttention' ? [] : entry)),
     days,
   );
   const simulated = [

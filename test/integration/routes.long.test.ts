@@ -183,7 +183,7 @@ test.each(REPLACEMENTS)('successors from $source to $target', async ({ source, t
       .sort()
       .map((type) => [type, false]),
   );
-  const requests = readdirSync(join(fixture.dir, 'new-requests'));
+  const requests = readdirSync(join(fixture.dir, 'new-requests')).filter((name) => name.endsWith('.csr'));
   expect(requests).toHaveLength(2);
   for (const name of requests)
     execFileSync('openssl', ['req', '-in', join(fixture.dir, 'new-requests', name), '-noout', '-verify'], {

@@ -31,7 +31,7 @@ test('check clears a YubiHSM with exportable and non-exportable keys, and each s
   onTestFinished(async () => void (await served.stop('SIGTERM')));
   const openssl = (args: string): string =>
     String(execFileSync('openssl', args.split(' '), { cwd: dir, stdio: 'pipe' }));
-  expect(readdirSync(join(dir, 'requests'))).toHaveLength(2);
+  expect(readdirSync(join(dir, 'requests')).filter((name) => name.endsWith('.csr'))).toHaveLength(2);
   fixture.write('message', 'signed by the successor');
   for (const [type, [algorithm, hash]] of Object.entries(SIGNERS)) {
     openssl(`req -in requests/${type}-0001.csr -verify -noout -pubkey -out public.pem`);

@@ -19,6 +19,25 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play(sequence)).left).toBe(left);
   });
 
+  it('names no end of the waiting time for a key that is needed again', async () => {
+    const steps = [
+      'edit consent add wrap,unwrap',
+      'migrate',
+      'retire 1',
+      'retire 2',
+      'wait',
+      'sign 3',
+      'edit consent remove',
+    ];
+    const sequence = {
+      theme: 'to-yubihsm',
+      victim: 'kek',
+      start: 0,
+      steps: [...steps, 'resume retire', 'check'],
+    } as const;
+    expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 1 });
+  });
+
   it('destroys every old key of every kind when the operator follows the overview', async () => {
     const outcome = await player.play({ theme: 'everything', victim: 'aes', start: 0, steps: ['finish'] });
     expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
