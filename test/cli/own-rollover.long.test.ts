@@ -132,7 +132,10 @@ test('a named secret key is adopted, but never takes the place of another succes
   await generate(fixture, 'target', secret('first', '02'));
   await generate(fixture, 'target', secret('second', '03'));
   list(fixture, 'zone,first');
-  expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
+  const { runs } = await fixture.migrate(0);
+  expect(runs).toMatchObject([{ summary: { replaced: 1, skipped: 0 } }]);
+  await fixture.keyferry('rollback', runs[0]?.run ?? '', '--yes');
+  await fixture.migrate(0);
   list(fixture, 'zone,second');
   expect(await reasonOf(fixture)).toContain('data may be encrypted under that key');
   expect(await idsOn(fixture)).toEqual(['02', '03']);

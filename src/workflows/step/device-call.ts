@@ -27,6 +27,7 @@ import { newDraft, previewEach } from '../../plan/decide-items.ts';
 import { isKept, makesCopy } from '../../plan/routes.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import { storedReason } from '../../plan-model/causes.ts';
+import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
@@ -195,7 +196,10 @@ async function outputsToFinish(
   context.recordArrival(step, existing?.locator ?? null);
   if (outputs !== undefined && context.scope === 'each' && isKept(step, run.playbook)) {
     const existingKey = adoptOutputs(outputs, step.target);
-    if (await lacksSteps(run, step, context, existingKey)) return existingKey;
+    // The adoption of a named successor is the work of this run, even if no later step is missing.
+    const source = context.planned?.source;
+    const isAdopting = context.isReplaced && source?.kind === 'key' && namedSuccessorIn(source) !== undefined;
+    if (isAdopting || (await lacksSteps(run, step, context, existingKey))) return existingKey;
   }
   const what = context.isReplaced
     ? 'a key with its label and id, so no successor was generated'
