@@ -301,8 +301,9 @@ async function findEarlierCopies(
       if (way.finding === 'accepted')
         return conclude(draft, 'duplicate', `already on ${way.on?.bound.settings.name}: ${way.reason}`);
     }
-    const { arrival } = entry;
-    if (record.locator.fingerprint !== null || arrival?.kind !== 'copy') return;
+    // `entry.arrival` is never the copy on an escrow device.
+    const arrival = [entry.arrival, ...entry.arrivals].find((each) => each?.kind === 'copy' && each.state === 'holds');
+    if (record.locator.fingerprint !== null || arrival === undefined) return;
     const { on, copy } = (await gate.findCopy(over.from, record)) ?? {};
     if (!on || !copy?.fingerprint) return;
     const how = arrival.by.run === null ? 'a check found it there' : `run ${arrival.by.run} moved it there`;

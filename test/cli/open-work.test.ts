@@ -153,12 +153,15 @@ test('--cut-over asks on a terminal before it records its statement, and asks no
 });
 
 test('migrate has no work for a key in KMS that has been retired since', async () => {
-  const fixture = new MigrationFixture(TO_KMS.replaceAll('yubihsm', 'pkcs11'));
+  const fixture = new MigrationFixture(TO_KMS.replace('yubihsm', 'cloudhsm').replace('yubihsm', 'pkcs11'));
   await fixture.fill('sign-', 1, { type: 'ec-p256' });
-  fixture.describe(`escrow: spare\n${STATED}`);
+  await fixture.fill('disk-', 1);
+  fixture.describe('escrow: spare\ninputs: { allow_lost: "wrap,unwrap,sign,verify" }');
   await fixture.migrate(0, '--allow-plaintext');
-  await fixture.retire(0, 1);
-  expect(work(await fixture.migrate(0))).toEqual({});
+  for (const step of [1, 2]) {
+    await fixture.retire(0, step);
+    expect(work(await fixture.migrate(0))).toEqual({});
+  }
 });
 
 test('a file beside the migration does not block the key whose CSR will get its name', async () => {
