@@ -153,7 +153,7 @@ test('--cut-over asks on a terminal before it records its statement, and asks no
 });
 
 test('migrate has no work for a key in KMS that has been retired since', async () => {
-  const fixture = new MigrationFixture(TO_KMS.replace('yubihsm', 'cloudhsm').replace('yubihsm', 'pkcs11'));
+  const fixture = new MigrationFixture(TO_KMS.replaceAll('yubihsm', 'pkcs11'));
   await fixture.fill('sign-', 1, { type: 'ec-p256' });
   await fixture.fill('disk-', 1);
   fixture.describe('escrow: spare\ninputs: { allow_lost: "wrap,unwrap,sign,verify" }');
