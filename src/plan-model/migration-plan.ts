@@ -32,7 +32,7 @@ export interface MigrationPlanHead {
   readonly consents: readonly ('allow-plaintext' | 'cut-over')[];
   /** The inputs in the file of the migration that a stage uses, as text. */
   readonly inputs: Readonly<Record<string, string>>;
-  /** What the migration will ask for, in its order. Absent in plans of releases before 0.4.0. */
+  /** The tasks that people must do for this migration, in order. Plans from 0.3.1 and earlier have no such list. */
   readonly asks?: readonly string[] | undefined;
   readonly bodyHash: string;
   readonly version: string;

@@ -119,7 +119,7 @@ function taskOfFiles({ old, exposed, ready }: Files, { attempt }: Context): Task
 interface Files {
   /** Only the old key reads them. */
   readonly old: readonly ListedFile[];
-  /** Those of the old files that will pass through this computer in plaintext. */
+  /** The files in `old` whose conversion shows their plaintext to this computer. */
   readonly exposed: readonly ListedFile[];
   /** Their results lie beside them. */
   readonly ready: readonly ListedFile[];
