@@ -3,7 +3,7 @@
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
-import type { Listing } from '../plan-model/key-list.ts';
+import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
 import { type MigrationPlan, objectType, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { verbsOf } from '../plan-model/work.ts';
@@ -90,7 +90,8 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
       const { record } = source;
       const fate = action === 'move' && whole !== undefined ? 'blocked' : FATE_OF[action];
       const why = fate === 'blocked' && action === 'move' ? (whole ?? '') : whyOf(item, stage, head.from);
-      const what = fate === 'work' ? one : WHAT[fate];
+      const isWaiting = fate === 'stays' && namedSuccessorIn(source) !== undefined;
+      const what = fate === 'work' ? one : isWaiting ? 'waits for its successor' : WHAT[fate];
       // Several objects can have the same name, and each needs its line.
       const own = locatorName(record.locator);
       const copies = seen.get(own) ?? 0;

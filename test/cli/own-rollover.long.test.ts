@@ -93,6 +93,7 @@ test('migrate waits for a named successor, generates nothing, and adopts it when
   list(fixture, 'zone,0b0c');
   expect(dueIn(await fixture.migrate(4))).toEqual(['rollover']);
   expect(dueIn(await fixture.json(0, 'overview'))).toEqual(['rollover']);
+  expect((await fixture.keyferry('migrate', '--dry-run', '--items')).stdout).toContain('waits for its successor');
   expect(await idsOn(fixture)).toEqual([]);
   await generate(fixture, 'target', pair('zone-2', '0b0c'));
   expect(dueIn(await fixture.json(0, 'migrate', '--dry-run'))).toEqual([]);

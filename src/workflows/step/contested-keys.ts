@@ -7,6 +7,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
 import { makesCopy } from '../../plan/routes.ts';
 import { storedReason } from '../../plan-model/causes.ts';
+import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -69,6 +70,8 @@ export class ContestedKeys {
     const { values } = itemContext(this.#run, item, { prepared: {} });
     const step = playbook.each.find((each) => makesCopy(each, playbook) && mayRun(each, values));
     if (step === undefined || item.source.kind !== 'key') return false;
+    // A successor that the list names was on the device before this run began.
+    if (namedSuccessorIn(item.source) !== undefined) return false;
     const { fingerprint } = item.source.record.locator;
     const call = { action: step.action, args: previewArguments(step, values), salt };
     const source = fingerprint === null || step.spec.role?.kind !== 'unwrap' ? null : { fingerprint, salt };
