@@ -21,6 +21,7 @@ inputs:
   prefix: { type: string, default: payments-, description: retires the keys whose label begins with this text }
   elsewhere: { type: string, default: "", description: "what else is encrypted under these keys, and why nobody needs it any more; keyferry overview asks for this" }
   trust: { type: string, default: "", description: "for replaced signing keys: why nobody needs their signatures any more, and who says so" }
+  unused: { type: string, default: "", description: "for keys that cannot be switched off: who says that no application uses them; keyferry retire asks for this" }
   allow_lost: { type: string, default: "", description: "uses that the copies may lack, with commas between them; keyferry check names them" }
   without_successor: { type: boolean, default: false, description: also retires keys that have no copy or successor on the target }
 
@@ -45,7 +46,12 @@ each:
     otherwise: skip
   # The plan blocks keys that can still encrypt.
   - do: source.stop-decrypting
+    when: inputs.unused == "" || !key.has_fixed_uses
     with: { key: "${{ key }}" }
+  # A key that cannot be switched off keeps working. Its migration must consent to that.
+  - do: source.record-unused
+    when: inputs.unused != "" && key.has_fixed_uses
+    with: { key: "${{ key }}", statement: "${{ inputs.unused }}" }
 
 policy:
   concurrency: 64

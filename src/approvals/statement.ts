@@ -117,7 +117,8 @@ export function subjectOf(
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),
   );
-  const text = [statement?.join('').trim() ?? [], quotedTrust(plan)].flat().join(' ');
+  const working = plan.workingKeys?.sentences.map((sentence) => `-- ${sentence}`) ?? [];
+  const text = [statement?.join('').trim() ?? [], working, quotedTrust(plan)].flat().join(' ');
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   return {

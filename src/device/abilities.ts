@@ -10,6 +10,7 @@ import type { Surroundings } from './twin.ts';
 
 export type Abilities = TestsLimits &
   ShowsContents &
+  LogsUse &
   FindsRemains &
   CachesKeys &
   EncryptsData &
@@ -40,6 +41,41 @@ interface ShowsContents {
    * device, and may help to guess a short secret. Null: the device has no such value for this key.
    */
   identity?(key: KeyRef): Promise<Uint8Array | null>;
+}
+
+/** The device has an audit log that shows which login has used which key. No method changes the log. */
+export interface LogsUse {
+  /** Returns the serial number of the device without a call, because each call can overwrite an entry. */
+  serialOfLog(): Promise<string>;
+  /** Reports on the entries that follow `after`, or on all entries if that is null. */
+  readUsageLog(after: LogMark | null): Promise<UsageLog>;
+}
+
+export const logsUse = <Device extends Partial<LogsUse>>(device: Device): device is Device & LogsUse =>
+  device.readUsageLog !== undefined;
+
+/** Identifies an entry of an audit log. The digest is in hex. */
+export interface LogMark {
+  readonly number: number;
+  readonly digest: string;
+}
+
+export interface UsageLog {
+  /** The newest entry that is known. */
+  readonly last: LogMark | null;
+  /** The uses by other logins than that of keyferry, oldest first. */
+  readonly uses: readonly LoggedUse[];
+  /** True if entries may be missing. */
+  readonly hasGap: boolean;
+  /** The end of a sentence about the log, if it is off for some uses or cannot be read. */
+  readonly limit: string | null;
+}
+
+export interface LoggedUse {
+  /** The `handle` in the record of the key. On such a device, it is the same in every process. */
+  readonly handle: string;
+  /** A sentence about the key, without its full stop, that names the login and the command. */
+  readonly text: string;
 }
 
 /** On a PKCS#11 device, an interrupted or repeated call can leave objects that no list of keys shows. */

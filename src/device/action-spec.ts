@@ -45,6 +45,7 @@ export const FACTS = {
   receipt: 'the other site has compared the key',
   'encryption-off': 'the key can no longer encrypt, wrap or sign',
   'decryption-off': 'the key can no longer be used',
+  unused: 'a person has stated that no application uses the key, which still works',
   destroyed: 'the key no longer exists',
   result: 'a re-encrypted version lies beside the file',
   'result-in-place': 'the re-encrypted version has replaced the file',
@@ -114,8 +115,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    * the keys `source` and `target`, by any method that both devices have. wrap: returns the key `payload`, encrypted
    * under `wrappingKey`. pack: stores the wrapped key `wrapped` outside any device, with a description of the key in
    * `like`. unwrap: creates a key from `wrapped` with the attributes of the key in `like`. import: creates a key from
-   * bytes in plaintext, compares it with them, and names the method of comparison. retire: switches off uses of `key`,
-   * which stays on its device. replace: generates the successor of the key in `like`. The new key has other material on
+   * bytes in plaintext, compares it with them, and names the method of comparison. retire: takes `key` out of use. The
+   * key stays on its device. replace: generates the successor of the key in `like`. The new key has other material on
    * purpose, so nothing compares the two. renew: generates new material for the key in `like`, which stays where it is.
    * Later steps give it this material. certify: stores a certificate for a key that the device has already. No key
    * moves. prove: compares an arrived key with its source by the device's own means. `strength` is `strong`, `weak`, or

@@ -101,6 +101,15 @@ export type Entry =
        * key may not be able to compute it.
        */
       readonly compared?: Fingerprint;
+      /**
+       * Before the statement that a key is unused: the fingerprint of that key. If its device has an audit log, also
+       * the position of the last reading (see ledger/usage-record.ts), and the number of the newest entry.
+       */
+      readonly stated?: {
+        readonly fingerprint: Fingerprint | null;
+        readonly logPosition?: number | undefined;
+        readonly logEntry?: number | undefined;
+      };
       /** Set if the gate refused the call, and the operator overrode it: the reason of the gate. */
       readonly overridden?: string;
     }

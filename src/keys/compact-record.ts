@@ -112,6 +112,7 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     restrictions !== undefined && { restrictions },
     traits !== undefined && { traits: sharedTraits(traits) },
     isCertificate !== undefined && { isCertificate },
+    record.isLoneCertificate && { isLoneCertificate: true },
     rights !== undefined && { rights: sharedText(rights) },
     certificateLabel !== undefined && { certificateLabel },
   );

@@ -270,6 +270,8 @@ export interface KeyRecord {
   readonly isLogin?: true;
   /** True for an object of the inventory that is the certificate of a private key. It counts with that key. */
   readonly isCertificate?: true;
+  /** True for an object of the inventory that is a certificate, if the device has no private key with its id. */
+  readonly isLoneCertificate?: true;
   /**
    * For a non-exportable key whose device has finer rights than the attributes: these rights, in a form that only its
    * adapter reads. A successor on a device of the same kind gets no others.

@@ -25,9 +25,9 @@ const DENIAL = /^\W*(?:no|n|false|0|none|null|n\/?a)\W*$/i;
  * `subject` is the name of the input that takes such a statement.
  */
 export function whyNoStatement(text: string, subject = ''): string | null {
-  if (['trust', 'elsewhere'].includes(subject) && STILL_OPEN.test(text))
+  if (['trust', 'elsewhere', 'unused'].includes(subject) && STILL_OPEN.test(text))
     return 'it says that the question is still open';
-  if (subject === 'trust' && DENIAL.test(text)) return 'it does not say that the old key can go';
+  if (['trust', 'unused'].includes(subject) && DENIAL.test(text)) return 'it does not say that the old key can go';
   for (const pattern of PLACEHOLDERS) {
     const [placeholder] = pattern.exec(text) ?? [];
     if (placeholder !== undefined) return `it still has the placeholder "${placeholder.trim()}"`;

@@ -52,6 +52,10 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly hasWaitingTime: boolean;
   /** The days that a new run of step 3 would wait. Undefined if its playbook does not say that in the usual way. */
   readonly daysOfStep3: number | undefined;
+  /** True if `retire` may destroy keys that cannot be switched off. */
+  readonly isWithoutSwitchOff: boolean;
+  /** The statement that no application uses those keys any more. */
+  readonly unused: string | undefined;
   /** The number of signatures that each run needs, or 0. */
   readonly quorum: number;
   /** The waves of the list of keys, in the order in which they are due. */

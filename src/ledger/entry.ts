@@ -18,8 +18,9 @@ import {
   type Usage,
   usesIn,
 } from '../keys/key-record.ts';
+import { hasFixedUses } from '../keys/working-key.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
-import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn } from './fact-columns.ts';
+import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
 import type { Finding } from './gate/findings.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
@@ -80,6 +81,19 @@ export interface SwitchOff extends Dated {
   readonly isOver: boolean;
 }
 
+/** The run that has recorded the statement that no application uses a key which cannot be switched off. */
+export interface UnusedStatement extends Dated {
+  readonly text: string;
+  /** The fingerprint that the key had then, with the salt of the run. */
+  readonly fingerprint: Fingerprint | undefined;
+  /** Only if the device has an audit log; see usage-record.ts. */
+  readonly logPosition: number | undefined;
+  /** True after a rollback. */
+  readonly isWithdrawn: boolean;
+  /** False if the run can still be resumed or cancelled. */
+  readonly isOver: boolean;
+}
+
 /** How the newest run between some devices ended for the key. */
 export interface Outcome extends Dated {
   /** The id of the item in the plan. */
@@ -114,6 +128,10 @@ export interface KeyView extends Versioned {
   /** True if the object does not count: it is a login, or the certificate of a key. */
   readonly isLogin?: true | undefined;
   /** See KeyRecord. */
+  readonly isLoneCertificate?: true | undefined;
+  /** True if the key has uses that can never be switched off. */
+  readonly hasFixedUses?: true | undefined;
+  /** See KeyRecord. */
   readonly certificateLabel?: string | undefined;
 }
 
@@ -124,6 +142,8 @@ export const viewOf = (record: KeyRecord): KeyView => ({
   exportable: record.exportable,
   uses: sharedUses(usesIn(record.attributes)),
   isLogin: record.isLogin ?? record.isCertificate,
+  ...(record.isLoneCertificate && { isLoneCertificate: true }),
+  ...(hasFixedUses(record) && { hasFixedUses: true }),
   ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),
   ...(record.versions === undefined ? {} : { versions: record.versions }),
   ...(record.certificateLabel === undefined ? {} : { certificateLabel: record.certificateLabel }),
@@ -165,6 +185,7 @@ const COLUMNS = {
   certificate: plainColumn,
   encryption: plainColumn,
   decryption: plainColumn,
+  unused: unusedColumn,
   destroyed: plainColumn,
   statement: plainColumn,
   trust: plainColumn,
@@ -215,6 +236,8 @@ export class KeyEntry {
   declare isTrustAnchor: true | undefined;
   /** See KeyRecord. It stays when the certificate is deleted, so that the key keeps its name. */
   declare certificateLabel: string | undefined;
+  /** See KeyView. */
+  declare hasFixedUses: true | undefined;
   /** Set if a run has written a CSR for the successor. */
   declare hasRequest: true | undefined;
   /** The signed part of that CSR, in base64. Runs record it for keys without a certificate. */
@@ -255,6 +278,7 @@ export class KeyEntry {
   declare certificate: (Dated & { readonly isMissing: boolean }) | undefined;
   declare encryption: SwitchOff | undefined;
   declare decryption: SwitchOff | undefined;
+  declare unused: UnusedStatement | undefined;
   declare destroyed: Dated | undefined;
   /** The statement about all data that no list names. `migration`: it came from the file of this migration. */
   declare statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
@@ -282,6 +306,11 @@ export class KeyEntry {
 
   get isSwitchedOff(): boolean {
     return isOff(this.encryption) || isOff(this.decryption);
+  }
+
+  /** True if a statement says that the key is unused, and the newest check has not contradicted it. */
+  get isStatedUnused(): boolean {
+    return this.unused?.isWithdrawn === false && this.objection?.finding !== 'in-use';
   }
 
   /**
@@ -325,6 +354,7 @@ export class KeyEntry {
     this.isLogin = view.isLogin === true;
     if (view.versionOf !== this.versionOf) this.versionOf = view.versionOf;
     if (view.versions !== this.versions) this.versions = view.versions;
+    if (view.hasFixedUses !== this.hasFixedUses) this.hasFixedUses = view.hasFixedUses;
     if (view.certificateLabel !== undefined) this.certificateLabel = view.certificateLabel;
     this.lastUses = sharedUses(view.uses);
     this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);

@@ -5,7 +5,7 @@
  */
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
-import type { Arrival, Dated, Mark, Outcome } from './entry.ts';
+import type { Arrival, Dated, Mark, Outcome, UnusedStatement } from './entry.ts';
 
 /** `key` is the locator of the key to which the row belongs. */
 export interface Column<Value> {
@@ -85,6 +85,15 @@ export const plainColumn = <Fact extends Dated>(): Column<Fact | undefined> =>
   column<Fact, Fact, undefined>({
     split: (fact) => [{ ...fact, at: 0 }, undefined],
     join: (shared, _, at) => ({ ...shared, at }),
+  });
+
+export const unusedColumn = (): Column<UnusedStatement | undefined> =>
+  column({
+    split: ({ by, text, isWithdrawn, isOver, fingerprint, logPosition }: UnusedStatement) => [
+      { by, text, isWithdrawn, isOver },
+      { fingerprint, logPosition },
+    ],
+    join: (shared, own, at) => ({ ...shared, ...own, at }),
   });
 
 export const markColumn = (): Column<Mark | undefined> =>

@@ -5,6 +5,7 @@
  * the ledger, and the gate reads it.
  */
 
+import type { KeyDevice } from '../device/adapter.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
@@ -34,6 +35,7 @@ import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
+import type { UsageRecord } from './usage-record.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -90,6 +92,8 @@ export class Ledger {
   refresh = (): Promise<void> => Promise.resolve();
   /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
   keysSince: (reading: Reading, keys: readonly KeyRecord[]) => Promise<readonly KeyRecord[]> = async () => [];
+  /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
+  readUsage: (device: KeyDevice) => Promise<UsageRecord | null> = async () => null;
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
   readonly #facts = new FactTable();
@@ -270,6 +274,20 @@ export class Ledger {
     const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
       destroyed !== undefined && locator.serial === serial && locator.class === 'private' && locator.id !== '';
     return new Set([...this.keys()].filter(isDestroyedPair).map(({ locator }) => locator.id));
+  }
+
+  /**
+   * A YubiHSM lists certificates among its keys. True if a run has destroyed the key that owned this one. Only a
+   * non-exportable key owns its certificate there.
+   */
+  isOfDestroyedPair({ locator, isLoneCertificate }: Pick<KeyView, 'locator' | 'isLoneCertificate'>): boolean {
+    const hasOwned = ({ locator: { serial, id, class: keyClass }, destroyed, exportable }: KeyEntry): boolean =>
+      serial === locator.serial &&
+      id === locator.id &&
+      keyClass === 'private' &&
+      !exportable &&
+      destroyed !== undefined;
+    return isLoneCertificate === true && [...this.keys()].some(hasOwned);
   }
 
   isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {

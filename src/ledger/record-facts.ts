@@ -58,6 +58,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
       continue;
     }
     const view = { ...line.key, locator: compactLocator(line.key.locator) };
+    if (ledger.isOfDestroyedPair(view)) view.isLogin = true;
     const entry = sightings.entryOf(view, at);
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');

@@ -19,8 +19,8 @@ import { FINDINGS, type Finding } from './gate/findings.ts';
 const FORMAT = 1;
 const FOLDER = 'ledger';
 const KINDS = ['inventory', 'check', 'refusal', 'cut-over'] as const;
-/** decisions.ts and first-reading.ts keep their files in the same folder, and have the same version of the format. */
-const OTHER_KINDS = ['decisions', 'statement'] as const;
+/** decisions.ts, first-reading.ts and usage-record.ts use the same folder, and the same version of the format. */
+const OTHER_KINDS = ['decisions', 'statement', 'usage'] as const;
 const NAME = /^(.+)-[0-9a-f]{16}\.jsonl$/;
 
 const isAmong = (kinds: readonly string[], kind: unknown): boolean => kinds.some((each) => each === kind);
@@ -124,14 +124,19 @@ export async function writeLines(path: string, what: string, head: object, lines
     }
     yield text;
   }
+  await createLedgerFolder(folder, what);
   try {
-    await createPrivateFolder(folder).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error;
-    });
     await writeWholeFile(path, blocks());
   } catch (error) {
     throw fileError(error, `${what} cannot be written to ${folder}`);
   }
+}
+
+/** `what` names the record for which the folder is needed. */
+export async function createLedgerFolder(folder: string, what: string): Promise<void> {
+  await createPrivateFolder(folder).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EEXIST') throw fileError(error, `${what} cannot be written to ${folder}`);
+  });
 }
 
 /** A name that begins with a dot belongs to an unfinished write, or to the file system. */
@@ -174,7 +179,7 @@ async function hasNewerHead(path: string): Promise<boolean> {
   return false;
 }
 
-const newerRecord = (path: string): KeyferryError =>
+export const newerRecord = (path: string): KeyferryError =>
   new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
 
 /** Rejects with `journal-damaged` or `journal-newer`. `lines` does so too. */

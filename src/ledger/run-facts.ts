@@ -25,6 +25,7 @@ import {
   newer,
   type Outcome,
   type SwitchOff,
+  type UnusedStatement,
   viewOf,
   type Witness,
 } from './entry.ts';
@@ -79,7 +80,7 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
 export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
   asStatement(elsewhere, 'elsewhere');
 
-const asStatement = (text: unknown, subject: string): string | undefined =>
+export const asStatement = (text: unknown, subject: string): string | undefined =>
   typeof text === 'string' && whyNoStatement(text, subject) === null ? text : undefined;
 
 export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent => ({
@@ -92,7 +93,14 @@ const ARRIVALS = ['successor', 'service-copy', 'copy'] as const;
 const SWITCHES = { 'encryption-off': 'encryption', 'decryption-off': 'decryption' } as const;
 
 /** Later plans need runs with these facts even if they found everything done. */
-const LASTING: readonly Fact[] = ['encryption-off', 'decryption-off', 'successor', 'result', 'result-in-place'];
+const LASTING: readonly Fact[] = [
+  'encryption-off',
+  'decryption-off',
+  'unused',
+  'successor',
+  'result',
+  'result-in-place',
+];
 
 /** done: the run has finished the item. found: it had nothing to do, because the result was there. */
 type Ending = 'done' | 'found' | 'failed' | 'rolled-back' | 'left-out' | 'pending';
@@ -124,6 +132,8 @@ class RunFacts {
   /** Maps the index of an item to the time at which its key was destroyed. */
   readonly #destroyed = new Map<number | null, number>();
   readonly #compared = new Map<number | null, Fingerprint>();
+  /** The items for which the run has begun to record that their keys are unused. */
+  readonly #stated = new Map<number | null, Pick<UnusedStatement, 'fingerprint' | 'logPosition'>>();
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
@@ -278,6 +288,11 @@ class RunFacts {
     for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') }))
       if (entry.kind === 'intent' && entry.compared !== undefined)
         this.#compared.set(entry.call.item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
+    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('unused') })) {
+      if (entry.kind !== 'intent') continue;
+      const { fingerprint, logPosition } = entry.stated ?? {};
+      this.#stated.set(entry.call.item, { fingerprint: fingerprint ?? undefined, logPosition });
+    }
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
       if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
     for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
@@ -514,7 +529,8 @@ class RunFacts {
     entry.pack(packing);
   }
 
-  #addRetirement({ entry, stored, ending, fact }: KeyItem): void {
+  #addRetirement(item: KeyItem): void {
+    const { entry, stored, ending, fact } = item;
     const { plan } = this.#record;
     const { index, gate, trust, isTrustOpen = false } = stored.item;
     const isDone = ending === 'done' || ending === 'found';
@@ -538,6 +554,20 @@ class RunFacts {
       entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
     const fingerprint = this.#compared.get(index);
     if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
+    if (this.#stated.has(index)) this.#addUnused(item);
+    else this.#addSwitches(item);
+  }
+
+  #addUnused({ entry, stored, ending, fact }: KeyItem): void {
+    const { index, unused: text } = stored.item;
+    const stated = this.#stated.get(index);
+    if (stated === undefined || text === undefined || (ending !== 'done' && ending !== 'rolled-back')) return;
+    const state = { isWithdrawn: ending === 'rolled-back', isOver: this.#record.isOver };
+    entry.unused = newer(entry.unused, { ...fact, ...stated, ...state, text: sharedText(text) });
+  }
+
+  #addSwitches({ entry, stored, ending, fact }: KeyItem): void {
+    const isDone = ending === 'done' || ending === 'found';
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       // An earlier run knows since when the uses are off.

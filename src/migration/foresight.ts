@@ -3,9 +3,9 @@
  * the plan is for one of them.
  */
 
-import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quantity } from '../encoding/quantities.ts';
-import { shownName } from '../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from '../standing/object-needs.ts';
@@ -13,8 +13,9 @@ import { ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-ob
 import { openWorkOf } from '../standing/open-work.ts';
 import { placesIn } from '../standing/places.ts';
 import { newTask, TASK_KINDS, type Task } from '../standing/tasks.ts';
+import { taskAbout } from '../standing/working-keys.ts';
 import type { SurveyedKey } from './survey/survey.ts';
-import type { DeviceSurvey } from './survey/survey-device.ts';
+import { type DeviceSurvey, workingKeysOf } from './survey/survey-device.ts';
 
 /** Says what a stage would do with the key. Undefined if no stage takes it. */
 type Fate = (key: SurveyedKey) => 'copy' | 'successor' | undefined;
@@ -29,7 +30,11 @@ export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Conte
     foreseen.push(newTask('signatures', { isDue: false, remarks: [remark] }));
   }
   const hasKeys = survey.keys.some(({ record }) => record.class !== 'public');
-  if (hasKeys && canSwitchOffKeys(from)) foreseen.push(newTask('destruction', { isDue: false }));
+  const isRetired = choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from);
+  const isChosen = (key: KeyRecord): boolean =>
+    choices.whyLeft(namedKey(key)) === null && choices.waveOf(namedKey(key)) !== undefined;
+  foreseen.push(...taskAbout('working-keys', workingKeysOf(survey).filter(isChosen), { isDue: false }));
+  if (hasKeys && isRetired) foreseen.push(newTask('destruction', { isDue: false }));
   return foreseen;
 }
 

@@ -158,7 +158,9 @@ interface OpenObjects {
 
 async function checkOpenObjects({ caller, migration, options }: OpenMigration): Promise<OpenObjects> {
   const { objects, report } = await checkOldDevice(caller, { old: migration.from, others: [migration.to] }, options);
-  return { report: checkJson(report), objects: objects.filter(({ result }) => !isCleared(result)) };
+  // No stage can help a key that an application still uses. It is a task of the retirement.
+  const open = objects.filter(({ result }) => !isCleared(result) && result.finding !== 'in-use');
+  return { report: checkJson(report), objects: open };
 }
 
 function endingOf({ work, options, saved, runs }: Command, parts: Parts, tasks: readonly Task[] = []): Ending {

@@ -1,12 +1,12 @@
-import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
+import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { groupBy } from '../lists-by-key.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { StageDocument, Wait } from '../report/documents.ts';
 import { waitsOf } from '../report/open-work-json.ts';
@@ -17,16 +17,17 @@ import type { Progress } from '../standing/next-command.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject } from '../standing/open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
-import { endOfWaitingTime, nextStepOfSeen, type RetirementStep } from '../standing/retirement.ts';
+import { endOfWaitingTime, type RetirementStep } from '../standing/retirement.ts';
 import { isOver } from '../standing/run-record.ts';
-import { lastStatement } from '../standing/standing.ts';
 import { newTask, type Task, type TaskKind, type TaskObject } from '../standing/tasks.ts';
+import { taskAbout, workingKeyTasks } from '../standing/working-keys.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed, listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
 import { chosenKeys, type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
+import { ReadyKeys } from './ready-keys.ts';
 import {
   conclude,
   type Ending,
@@ -48,6 +49,7 @@ import {
   withSteps,
 } from './stage.ts';
 import { statedKeys } from './statements.ts';
+import { forOldDevice, withStatement } from './without-switch-off.ts';
 
 export interface RetireOptions extends MigrationOptions {
   /** Absent: the first step that some key still needs. */
@@ -98,10 +100,15 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
   const { from } = work;
   const refuse = (message: string, hint: string): KeyferryError =>
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
-  if (!canSwitchOffKeys(from))
+  if (!canRetireKeys(from))
     throw refuse(
       `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
       'If keyferry check says that the device can go, delete the keys with the tools of the device.',
+    );
+  if (!canSwitchOffKeys(from) && work.migration[WITHOUT_SWITCH_OFF] !== true)
+    throw refuse(
+      `keyferry cannot switch off the keys of a ${from.adapter} device, so ${NO_WARNING}`,
+      `To accept that risk, add this line to ${work.migration.file}: ${WITHOUT_SWITCH_OFF}: true`,
     );
   if (skipWait && from.driver !== 'simulated')
     throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');
@@ -118,7 +125,8 @@ interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
 
 async function stageOf(work: OpenMigration, options: RetireOptions, { step, ...steering }: NextStep): Promise<Stage> {
   const name = `retire-${step}` as const;
-  const written = await playbookOf(work, name);
+  const general = await playbookOf(work, name);
+  const written = await forOldDevice(work, steering.input?.unused ? await withStatement(work, general) : general);
   const playbook = options.skipWait
     ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
     : written;
@@ -161,41 +169,37 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const ledger = await ledgerIn(options.home, work.options);
   const migration = await followedBy(work, ledger);
   const { own, listed } = await ownKeys(work, objects, { serial, ledger });
-  const needed = own.filter(({ result }) => !FINDINGS[result.finding].mayGo);
-  const stepOf = (key: KeyView): RetirementStep => nextStepOfSeen(key, ledger.find(key));
-  const ready = own.filter(({ result }) => FINDINGS[result.finding].mayGo).map(({ key }) => key);
-  const byStep = groupBy(ready, stepOf);
-  const before = (step: RetirementStep): readonly KeyView[] => byStep.get(step) ?? [];
-
-  const standing = {
-    inUse: before(1).length,
-    decryptOnly: before(2).length,
-    switchedOff: before(3).length,
-    destroyed: [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length,
-    stillNeeded: needed.length,
+  // Step 2 starts the waiting time again for a key that an application has used.
+  const isReady = ({ result }: CheckedKey): boolean => FINDINGS[result.finding].mayGo || result.finding === 'in-use';
+  const needed = own.filter((object) => !isReady(object));
+  const ready = own.filter(isReady).map(({ key }) => key);
+  const keys = new ReadyKeys(ready, { ledger, migration });
+  const destroyed = [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
+  const end = endOfWaitingTime(keys.entriesOf(keys.before(3)), migration.choices.daysOfStep3);
+  const parts = {
+    standing: { ...keys.standing, destroyed, stillNeeded: needed.length },
+    waitingTimeEnds: end === undefined ? undefined : new Date(end).toISOString(),
+    check: checkJson(report),
   };
-  const end = endOfWaitingTime(
-    before(3).flatMap((key) => ledger.find(key) ?? []),
-    migration.choices.daysOfStep3,
-  );
-  const waitingTimeEnds = end === undefined ? undefined : new Date(end).toISOString();
-  const parts = { standing, waitingTimeEnds, check: checkJson(report) };
 
-  const step = options.step ?? STEPS.find((each) => before(each).length > 0);
-  // A key that has missed an earlier step goes into the plan too, which then says so.
-  const isDue = (next: RetirementStep): boolean => (options.skipWait && step === 3 ? next === 3 : next <= (step ?? 0));
-  const due = ready.filter((key) => isDue(stepOf(key)));
-  const { keys, unstated, input } =
-    step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: undefined };
+  const step = options.step ?? STEPS.find((each) => keys.before(each).length > 0);
+  const due = step === undefined ? [] : keys.dueFor(step, options.skipWait);
+  const {
+    keys: taken,
+    unstated,
+    input,
+  } = step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: keys.inputFor(due) };
+  // The run itself settles the task of a key that has been used.
+  const working = workingKeyTasks(keys.entriesOf(ready), migration, step).filter(
+    ({ kind }) => kind !== 'in-use' || step !== 2 || migration.choices.unused === undefined,
+  );
   const tasks = remedied(
     work,
-    [...tasksOfNeeded(needed, { ledger, migration }), ...lastStatement(unstated)],
+    [...tasksOfNeeded(needed, { ledger, migration }), ...working, ...taskAbout('last-statement', unstated)],
     migration,
   );
-  const keyList = chosenKeys(
-    keys.map(({ locator }) => locator),
-    listed,
-  );
+  const locators = taken.map(({ locator }) => locator);
+  const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
   const next = step === undefined || due.length === 0 ? null : { step, keyList, input };
   return { parts, tasks, waitingFor: waitsOf(tasks, migration), next };
 }

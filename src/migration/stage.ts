@@ -83,7 +83,7 @@ interface StagePlaybook extends Playbook {
   readonly approvedStep?: string | undefined;
 }
 
-type Fields = Readonly<Record<string, Json>>;
+export type Fields = Readonly<Record<string, Json>>;
 
 /**
  * `usual` is the playbook of the package. An edited copy in the folder takes its place, because it may have approvals.
@@ -140,7 +140,7 @@ export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): voi
 
 /** Changes the steps in the playbook's document, which the plan pins and a resume reads again. Null removes a step. */
 export async function withSteps(
-  { options }: Work,
+  work: Work,
   playbook: Playbook,
   block: 'prepare' | 'each',
   change: (step: Fields, index: number) => Fields | null,
@@ -153,11 +153,14 @@ export async function withSteps(
       return change(entry, index) ?? [];
     });
   const document = playbook.document as Fields;
-  const adapters = await adaptersNamed(Object.values(playbook.devices), options, actionsOf(playbook));
-  return {
-    ...parsePlaybookDocument({ ...document, [block]: changed(document[block]) }, adapters, playbook.files),
-    file: playbook.file,
-  };
+  return await withDocument(work, playbook, { ...document, [block]: changed(document[block]) });
+}
+
+/** Returns the playbook with another document. The new document must name no further actions. */
+export async function withDocument({ options }: Work, playbook: Playbook, document: Fields): Promise<Playbook> {
+  const names = Object.values((document.devices ?? {}) as Readonly<Record<string, string>>);
+  const adapters = await adaptersNamed(names, options, actionsOf(playbook));
+  return { ...parsePlaybookDocument(document, adapters, playbook.files), file: playbook.file };
 }
 
 /** The inputs of the migration's file and of the command line, as text. */
@@ -351,6 +354,7 @@ export function stageDocument(
     publicKeys: items.filter(
       ({ action, source }) => action === 'move' && source.kind === 'key' && source.record.class === 'public',
     ).length,
+    ...(head.workingKeys && { workingKeys: head.workingKeys.count }),
     leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(
@@ -364,7 +368,7 @@ export function stageDocument(
   };
 }
 
-function keyLine({ label, source, action, reason }: PlanItem): NonNullable<StageDocument['keys']> {
+function keyLine({ label, source, action, reason, unused }: PlanItem): NonNullable<StageDocument['keys']> {
   if (source.kind !== 'key') return [{ label, id: '', type: 'file', action, reason }];
   const { record } = source;
   return [
@@ -375,6 +379,7 @@ function keyLine({ label, source, action, reason }: PlanItem): NonNullable<Stage
       type: keyKind(record),
       action,
       reason,
+      ...(unused !== undefined && { unused }),
     },
   ];
 }

@@ -49,7 +49,11 @@ export type KeyList =
    * Keys that were found on the device a moment ago, by their `locatorName`. Some may be gone. A playbook over a
    * manifest takes the files of these keys.
    */
-  | { readonly found: ReadonlyMap<string, Listing> };
+  | {
+      readonly found: ReadonlyMap<string, Listing>;
+      /** If true, a private key does not take its public key along if that cannot be switched off. */
+      readonly skipsFixedHalves?: boolean;
+    };
 
 /** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
 export const statementOf = (listing: Listing = {}): string | undefined =>

@@ -45,6 +45,8 @@ export interface PlanItem {
   readonly trust?: string;
   /** True if the run switches off a replaced signing key that lacks this statement. */
   readonly isTrustOpen?: true;
+  /** For a key that cannot be switched off: the statement that no application uses it. */
+  readonly unused?: string;
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
   /** True if a key service has the copy already, and the run must still prove its material. */
@@ -214,6 +216,8 @@ export interface PlanHead {
   readonly notable?: readonly string[];
   /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */
   readonly trustStatements?: readonly string[];
+  /** Set if the plan retires keys that cannot be switched off: their number, and sentences for the approvers. */
+  readonly workingKeys?: { readonly count: number; readonly sentences: readonly string[] };
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
   readonly differences?: readonly CountedDifference[];
   readonly version: string;

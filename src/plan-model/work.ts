@@ -4,7 +4,7 @@
  */
 import type { Fact } from '../device/action-spec.ts';
 import { factLines } from './facts.ts';
-import type { PlanHead, PlanStepLine } from './model.ts';
+import type { PlanHead, PlanItem, PlanStepLine } from './model.ts';
 
 /** A `package` run wraps keys into files. A run is `other` if none of its steps establishes a fact about an item. */
 export type WorkKind = NonNullable<PlanStepLine['work']> | 'move' | 'package' | 'other';
@@ -53,7 +53,7 @@ const OBJECTS = {
   pack: { noun: 'object', verbs: verbs('Pack', 'packed', 'Packing objects') },
 } as const;
 
-type Steps = Pick<PlanHead, 'each'>;
+type Steps = Pick<PlanHead, 'each'> & Partial<Pick<PlanHead, 'workingKeys' | 'summary'>>;
 
 /** Views ask for every item. */
 const KNOWN = new WeakMap<Steps['each'], Work>();
@@ -80,6 +80,7 @@ export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
 /** A key is not retired yet while it still decrypts. */
 export const RETIREMENT_STEPS = {
   'decryption-off': verbs('Switch off', 'switched off', 'Switching off keys'),
+  unused: verbs('Record as unused', 'recorded as unused', 'Recording keys as unused'),
   'encryption-off': {
     ask: 'Stop encrypting and signing with',
     will: 'stop encrypting and signing',
@@ -88,10 +89,13 @@ export const RETIREMENT_STEPS = {
   },
 } as const;
 
-/** Returns the step of the retirement, or undefined unless the plan switches off uses of keys. */
+/** Returns undefined unless the plan does step 1 or step 2 of the retirement, in the same way for all its keys. */
 export function retirementStep(head: Steps): keyof typeof RETIREMENT_STEPS | undefined {
   if (workOf(head).kind !== 'retire') return undefined;
-  return factLines(head.each, 'decryption-off').length > 0 ? 'decryption-off' : 'encryption-off';
+  const has = (fact: Fact): boolean => factLines(head.each, fact).length > 0;
+  if (head.workingKeys !== undefined) return head.workingKeys.count === head.summary?.move ? 'unused' : undefined;
+  if (has('decryption-off')) return 'decryption-off';
+  return has('unused') ? 'unused' : 'encryption-off';
 }
 
 /** True if the plan imports material into keys that a key service already has, for example to renew them. */
@@ -137,9 +141,15 @@ const UNDO_WORDS = {
   files: ['the old file is back', 'the old file was back already', 'put the old file back'],
 } as const;
 
+const WITHDRAWAL = [
+  'the statement is withdrawn',
+  'the statement was withdrawn already',
+  'withdraw the statement',
+] as const;
+
 /** Says what a rollback has done with an item: now, earlier, and after "could not". */
-export const undoWords = (head: Steps): readonly [now: string, earlier: string, not: string] =>
-  UNDO_WORDS[workOf(head).undoes];
+export const undoWords = (head: Steps, { unused }: PlanItem): readonly [now: string, earlier: string, not: string] =>
+  unused === undefined ? UNDO_WORDS[workOf(head).undoes] : WITHDRAWAL;
 
 /** True if a plan exposes keys to people who have a private key, and not to this computer. */
 export const isForPeople = ({ prepare }: Pick<PlanHead, 'prepare'>): boolean =>

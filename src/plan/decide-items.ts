@@ -61,6 +61,7 @@ export interface Draft {
   gate?: PlanItem['gate'];
   trust?: PlanItem['trust'];
   isTrustOpen?: PlanItem['isTrustOpen'];
+  unused?: PlanItem['unused'];
   refutes?: PlanItem['refutes'];
   isUnproven?: PlanItem['isUnproven'];
   successor?: PlanItem['successor'];

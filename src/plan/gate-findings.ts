@@ -87,7 +87,7 @@ async function objectionToItem(
   const best = forecasts.find(({ isBlocked }) => !isBlocked) ?? forecasts[0];
   if (best?.isBlocked) return best.reason;
   if (best !== undefined) {
-    noteTrust(draft, best);
+    noteStatements(draft, best);
     return null;
   }
   const verdict = await gate.judge({ ...question, wantsWarnings: true });
@@ -97,7 +97,7 @@ async function objectionToItem(
   if (isBlocked && finding === 'lost-use' && lost !== undefined)
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
-  noteTrust(draft, verdict);
+  noteStatements(draft, verdict);
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';
     if (finding === 'accepted') notes.push(reason);
@@ -109,10 +109,11 @@ async function objectionToItem(
   return null;
 }
 
-function noteTrust(draft: Draft, { answers }: Verdict): void {
+function noteStatements(draft: Draft, { answers }: Verdict): void {
   const statement = statementBehind(answers.trust);
   if (statement !== undefined) draft.trust = statement;
   if (answers.trust?.state === 'open') draft.isTrustOpen = true;
+  draft.unused ??= statementBehind(answers.applications);
 }
 
 /**

@@ -100,7 +100,7 @@ export function questionOf(
   step: Step,
   playbook: Steps,
   scope: Scope,
-): Pick<KeyQuestion, 'device' | 'isClaimed' | 'laterLosses' | 'statement' | 'trust' | 'allowedLosses'> {
+): Pick<KeyQuestion, 'device' | 'isClaimed' | 'laterLosses' | 'statement' | 'trust' | 'allowedLosses' | 'unused'> {
   const claims = (earlier: Step): boolean =>
     earlier.spec.claimsCopy === true ||
     earlier.spec.role?.kind === 'compare' ||
@@ -111,5 +111,11 @@ export function questionOf(
     isClaimed,
     laterLosses: laterLosses(step, playbook, scope),
     ...consentIn(scope.inputs),
+    unused: unusedStatementOf(step, scope),
   };
+}
+
+function unusedStatementOf({ spec, with: { statement } }: Step, scope: Scope): string | undefined {
+  if (spec.establishes !== 'unused') return undefined;
+  return statement !== undefined && isTemplateKnown(statement, scope) ? String(templateValue(statement, scope)) : '';
 }

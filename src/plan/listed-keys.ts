@@ -1,6 +1,8 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
+
 import { formsOfKey, formsOfName, formsOfOldest } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../keys/key-record.ts';
+import { hasFixedUses } from '../keys/working-key.ts';
 import type { TrustStatement } from '../ledger/current-migration.ts';
 import { addTo } from '../lists-by-key.ts';
 import {
@@ -49,14 +51,22 @@ interface Matching {
   readonly objects?: readonly NamedObject[];
 }
 
+type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'> &
+  Partial<Pick<KeyRecord, 'attributes'>>;
+
 /** `keys` are all objects of the device. */
 export function listedKeys(
   list: KeyList,
-  keys: readonly Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'>[],
+  keys: readonly PresentKey[],
   { device, formerKeys = [], objects }: Matching,
 ): ListedKeys {
   const present = keys.map(namedKey);
-  if ('found' in list) return { found: withHalves(list.found, present), problems: [], hasOtherRows: false };
+  if ('found' in list) {
+    const isLeftOut = ({ locator, attributes = {} }: PresentKey): boolean =>
+      locator.class === 'public' && hasFixedUses({ attributes });
+    const taken = list.skipsFixedHalves ? keys.filter((key) => !isLeftOut(key)).map(namedKey) : present;
+    return { found: withHalves(list.found, taken), problems: [], hasOtherRows: false };
+  }
   const [index, former, others] = [indexOf(present), indexOf(formerKeys), indexOf(objects ?? [])];
   const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
   let hasOtherRows = false;

@@ -139,7 +139,13 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
   const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
   const trustStatements = trustStatementsIn(items);
+  const stated = items.filter(({ unused }) => unused !== undefined);
+  const workingKeys =
+    stated.length === 0
+      ? undefined
+      : await (await import('./working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
   const notable = [
+    ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
     ...trustStatements,
     ...(await lateKeyWarnings({ playbook, inputs, items }, ledger)),
@@ -198,6 +204,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ],
     ...(notable.length === 0 ? {} : { notable }),
     ...(trustStatements.length === 0 ? {} : { trustStatements }),
+    ...(workingKeys === undefined ? {} : { workingKeys }),
     ...(differences.length === 0 ? {} : { differences }),
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
@@ -266,6 +273,7 @@ const WORKS: Readonly<Partial<Record<Fact, PlanStepLine['work']>>> = {
   certificate: 'certify',
   'encryption-off': 'retire',
   'decryption-off': 'retire',
+  unused: 'retire',
   result: 'reencrypt',
   'result-in-place': 'commit',
   packed: 'pack',

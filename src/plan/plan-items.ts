@@ -94,7 +94,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   const item = { index, key, label, action, reason: action === 'move' ? null : onlyCopy(reason), notes, source };
-  const { gate, trust, isTrustOpen, refutes, isUnproven, successor, successorType, successorName } = draft;
+  const { gate, trust, isTrustOpen, unused, refutes, isUnproven, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
   const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
   Object.assign(
@@ -103,6 +103,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
     successor && { successor },
     trust && { trust },
     isTrustOpen && { isTrustOpen },
+    action === 'move' && unused && { unused },
     successorType && { successorType },
     successorName && { successorName },
   );

@@ -1,5 +1,7 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
+
 import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../keys/key-record.ts';
+import { hasFixedUses } from '../keys/working-key.ts';
 import type { KeyScope } from './model.ts';
 import { keyFileName, plainLabel } from './plain-label.ts';
 
@@ -41,6 +43,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   algorithm: ({ algorithm }) => algorithm ?? '',
   kcv: ({ kcv }) => kcv ?? '',
   may_leave: ({ exportable }) => exportable,
+  has_fixed_uses: hasFixedUses,
   is_login: ({ isLogin }) => isLogin === true,
   is_later_version: ({ versionOf }) => versionOf !== undefined,
   ...Object.fromEntries(

@@ -1,8 +1,10 @@
 /** Reads `migration.yaml`, which says what should become of the keys of one device. */
+
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { checkShape } from './check-shape.ts';
@@ -90,6 +92,11 @@ export const MIGRATION = object({
       statement: required({ kind: 'string', description: 'why nobody needs their signatures, and who says so' }),
     }),
     description: 'statements that nobody needs signatures of these replaced keys any more',
+  }),
+  [WITHOUT_SWITCH_OFF]: optional({
+    kind: 'boolean',
+    description:
+      'true lets retire destroy old keys that cannot be switched off: those of a YubiHSM, and PKCS#11 keys that are not modifiable',
   }),
   inputs: optional({
     kind: 'map',

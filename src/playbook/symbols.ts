@@ -147,6 +147,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   may_leave: 'bool',
   is_login: 'bool',
   is_later_version: 'bool',
+  has_fixed_uses: 'bool',
   ...Object.fromEntries(ATTRIBUTE_NAMES.map((name) => [snakeName(name), 'bool' as const])),
 };
 

@@ -257,7 +257,7 @@ export interface SurveyDocument {
   readonly device: string;
   readonly serial: string;
   readonly to: readonly string[];
-  /** Sentences about the signing keys that need a successor. Absent if there are none. */
+  /** Sentences about signing keys that need a successor, and about keys that cannot be switched off. May be absent. */
   readonly notes?: readonly string[];
   /** The number of keys for each route. */
   readonly summary: Readonly<Record<string, number>>;
@@ -327,11 +327,15 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly check: Omit<CheckDocument, 'items' | 'unusedRows'> | null;
   /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */
   readonly standing?:
-    | Readonly<Record<'inUse' | 'decryptOnly' | 'switchedOff' | 'destroyed' | 'stillNeeded', number>>
+    | (Readonly<Record<'inUse' | 'decryptOnly' | 'switchedOff' | 'destroyed' | 'stillNeeded', number>> & {
+        /** Only with `without-switch-off`: the keys that cannot be switched off, before and after step 2. */
+        readonly working?: number;
+        readonly statedUnused?: number;
+      })
     | undefined;
   /**
-   * Only with `standing`: when the waiting time of the last key that is switched off ends, in ISO 8601. Absent if no
-   * key is switched off, or if the playbook of step 3 has no input `after_days`.
+   * Only with `standing`: when the waiting time of the last key ends, in ISO 8601. Absent if no
+   * key has passed step 2, or if the playbook of step 3 has no input `after_days`.
    */
   readonly waitingTimeEnds?: string | undefined;
   /** The command that comes next, or null if nothing is left. Absent in a plan that waits for its confirmation. */
@@ -364,6 +368,8 @@ export interface StageDocument {
   readonly notable: { readonly differences: readonly string[]; readonly notes: readonly string[] };
   /** The number of public keys in `summary.move`. */
   readonly publicKeys: number;
+  /** The number of keys in `summary.move` that cannot be switched off. Absent if there are none. */
+  readonly workingKeys?: number;
   /** Sentences about the objects that no key takes along. */
   readonly leftBehind: readonly string[];
   readonly exposesPlaintext: boolean;
@@ -383,6 +389,8 @@ export interface StageDocument {
     Readonly<Record<'id' | 'type', string>> & {
       /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */
       readonly name?: string;
+      /** Only for a key that cannot be switched off: the statement that no application uses it. */
+      readonly unused?: string;
     })[];
   /** True if the stage needs the result of an earlier one. Only its total is known then. */
   readonly isLater?: boolean;

@@ -14,6 +14,7 @@ const MILESTONES = {
   finished: ['Data and certificates', 'for which no known data, certificate or verifier needs the old key'],
   decryptOnly: ['Stopped encrypting', 'no longer able to encrypt or sign on the old device'],
   switchedOff: ['Switched off', 'no longer usable on the old device'],
+  statedUnused: ['Stated to be unused', 'cannot be switched off, and a person says that no application uses them'],
   destroyed: ['Destroyed', 'deleted from the old device'],
 } as const;
 
@@ -23,7 +24,7 @@ const totalOf = ({ total, places }: Overview): string => keys(total, places.obje
 export function headlineOf(overview: Overview): string {
   const { total, milestones, counts, places, concerns, sentence } = overview;
   if (total === 0) return sentence.replaceAll('. ', ', and ');
-  const { arrived, finished, decryptOnly, switchedOff, destroyed } = milestones;
+  const { arrived, finished, decryptOnly, switchedOff, statedUnused, destroyed } = milestones;
   const hasSuccessors = places.keys.some(({ arrival }) => arrival === 'replaced');
   const lost = places.keys.filter(({ entry, arrival }) => entry.destroyed !== undefined && arrival === null).length;
   const failed = counts.needsAttention;
@@ -39,6 +40,7 @@ export function headlineOf(overview: Overview): string {
     ],
     [destroyed, 'and # old key is destroyed', 'and # old keys are destroyed'],
     [switchedOff, 'and # old key is switched off', 'and # old keys are switched off'],
+    [statedUnused, 'and # old key is stated to be unused', 'and # old keys are stated to be unused'],
     [decryptOnly, 'and # old key has stopped encrypting', 'and # old keys have stopped encrypting'],
   ];
   const [many = 0, one = '', several = ''] = endings.find(([number]) => number > 0) ?? [];
@@ -50,7 +52,9 @@ export function headlineOf(overview: Overview): string {
 export function stagesPicture(overview: Overview): Markup {
   const { total, milestones, sentence, places } = overview;
   if (total === 0) return html``;
-  const cards = (Object.keys(MILESTONES) as (keyof Milestones)[]).map((milestone) => {
+  const all = Object.keys(MILESTONES) as (keyof Milestones)[];
+  const shown = all.filter((milestone) => milestone !== 'statedUnused' || milestones.statedUnused > 0);
+  const cards = shown.map((milestone) => {
     const [name, meaning] = MILESTONES[milestone];
     const many = milestones[milestone];
     // One missing key among thousands must not look like a full bar, nor one finished key like an empty one.
@@ -63,7 +67,7 @@ export function stagesPicture(overview: Overview): Markup {
 <p>${sentence === headlineOf(overview) ? '' : sentence}</p>`;
 }
 
-const NAMED_SIGNERS = 100;
+const NAMED_KEYS = 100;
 
 interface AskedApproval {
   /** The first run that has recorded the request. */
@@ -122,11 +126,16 @@ export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Ov
 <tbody>${rows}</tbody></table></div>
 <p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
   const stated = [...statements].map(([text, at]) => [text, at === null ? 'in the files of the migration' : time(at)]);
-  const signers = [...assurances.trust].map(([text, names]) => [text, namesAndMore(names, NAMED_SIGNERS)]);
+  const signers = [...assurances.trust].map(([text, names]) => [text, namesAndMore(names, NAMED_KEYS)]);
   const trusted = signers.length === 0 ? '' : table(['The operator’s statement about trust', 'Signing keys'], signers);
+  const working = [...assurances.unused].map(([text, names]) => [text, namesAndMore(names, NAMED_KEYS)]);
+  const unused =
+    working.length === 0
+      ? ''
+      : table(['The operator’s statement that keys are unused', 'Keys that cannot be switched off'], working);
   const confirmed =
     cutOvers === 0
       ? ''
       : html`<p>With <code>migrate --cut-over</code>, the operator has confirmed that the applications no longer use ${keys(cutOvers, 'replaced key')}.</p>`;
-  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${trusted}${confirmed}`;
+  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${trusted}${unused}${confirmed}`;
 }

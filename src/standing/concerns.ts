@@ -60,7 +60,7 @@ const only = ({ keys, objects, unnamed }: Places, isMeant: (serial: string) => b
 });
 
 /** The next command does these tasks, or asks for them, and no object is at risk until then. */
-const ROUTINE: readonly TaskKind[] = ['compare', 'last-statement'];
+const ROUTINE: readonly TaskKind[] = ['compare', 'unused', 'last-statement'];
 
 /** The next command of the migration does the work, with its lists and waves. So only a rollback is named here. */
 function ofMigration(runs: KnownRuns, places: Places, { tasks, migration }: Standing): readonly Concern[] {

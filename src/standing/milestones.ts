@@ -7,7 +7,9 @@ import { namedKey } from '../plan-model/key-list.ts';
 import type { Places } from './places.ts';
 
 /** The number of objects that have reached each milestone. An object also counts for those that it has passed. */
-export type Milestones = Readonly<Record<'arrived' | 'finished' | 'decryptOnly' | 'switchedOff' | 'destroyed', number>>;
+export type Milestones = Readonly<
+  Record<'arrived' | 'finished' | 'decryptOnly' | 'switchedOff' | 'statedUnused' | 'destroyed', number>
+>;
 
 export function milestonesOf(places: Places, ledger: Ledger): Milestones {
   const copied = places.objects.filter(({ place }) => place === 'moved').length;
@@ -18,14 +20,18 @@ export function milestonesOf(places: Places, ledger: Ledger): Milestones {
     const lacksCertificate = arrival === 'replaced' && entry.isCertified !== false && entry.certificate?.isMissing;
     return !lacksCertificate && ledger.openDataOf(entry) === null && !ledger.awaitsTrust(entry);
   });
-  const destroyedOr = (isMeant: (entry: KeyEntry) => boolean): number =>
-    places.keys.filter(({ entry }) => entry.destroyed !== undefined || isMeant(entry)).length;
+  const isDestroyed = ({ destroyed }: KeyEntry): boolean => destroyed !== undefined;
+  // A key that was destroyed on a statement has never been switched off.
+  const wasOff = (entry: KeyEntry): boolean => isDestroyed(entry) && !entry.isStatedUnused;
+  const countOf = (isMeant: (entry: KeyEntry) => boolean): number =>
+    places.keys.filter(({ entry }) => isMeant(entry)).length;
   return {
     arrived: arrived.length + copied,
     finished: finished.length + copied,
-    decryptOnly: destroyedOr(({ isSwitchedOff }) => isSwitchedOff),
-    switchedOff: destroyedOr(({ decryption }) => isOff(decryption)),
-    destroyed: destroyedOr(() => false),
+    decryptOnly: countOf((entry) => wasOff(entry) || entry.isSwitchedOff),
+    switchedOff: countOf((entry) => wasOff(entry) || isOff(entry.decryption)),
+    statedUnused: countOf(({ isStatedUnused }) => isStatedUnused),
+    destroyed: countOf(isDestroyed),
   };
 }
 
@@ -37,13 +43,17 @@ export interface Assurances {
   readonly cutOvers: number;
   /** Maps each statement about trust to the names of the signing keys for which the gate has accepted it. */
   readonly trust: ReadonlyMap<string, readonly string[]>;
+  /** Maps each statement that keys are unused to the names of these keys, which cannot be switched off. */
+  readonly unused: ReadonlyMap<string, readonly string[]>;
 }
 
 export function assurancesOf(places: Places, ledger: Ledger): Assurances {
   const statements = new Map<string, number | null>();
   let cutOvers = 0;
   const trust = new Map<string, string[]>();
+  const unused = new Map<string, string[]>();
   for (const { entry, arrival } of places.keys) {
+    if (entry.isStatedUnused) addTo(unused, entry.unused?.text ?? '', shownName(entry));
     const trusted = acceptedTrust(entry, ledger);
     if (trusted !== undefined) addTo(trust, trusted, shownName(entry));
     if (arrival !== 'replaced' && !entry.hasOtherFormat) continue;
@@ -53,7 +63,7 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
     const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
     if (current !== null && !statements.has(current)) statements.set(current, null);
   }
-  return { statements, cutOvers, trust };
+  return { statements, cutOvers, trust, unused };
 }
 
 function acceptedTrust(entry: KeyEntry, ledger: Ledger): string | undefined {

@@ -6,9 +6,10 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { dayOf } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
+import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../plan-model/migration-plan.ts';
@@ -19,10 +20,11 @@ import type { KnownRuns } from './known-runs.ts';
 import type { OpenWork } from './open-work.ts';
 import type { PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
-import { endOfWaitingTime, nextStepOf, type RetirementStep } from './retirement.ts';
+import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } from './retirement.ts';
 import { lastWorkOf, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
+import { isRetiredByStatement, isUnidentified } from './working-keys.ts';
 
 export const USUAL_KEY = 'operator.pem';
 export const USUAL_EVIDENCE = 'evidence';
@@ -163,20 +165,24 @@ function unusedName(stem: string, ending = ''): string {
 
 function retirement({ known: { ledger }, migration, settled }: Situation): NextCommand | undefined {
   const { from, to, old, choices } = migration;
-  if (!canSwitchOffKeys(from) || settled.length === 0) return undefined;
-  const isNeeded = (step: RetirementStep): boolean => settled.some((key) => nextStepOf(key) === step);
+  const keys = settled.filter((key) => !isUnidentified(key, migration));
+  if (!(choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from)) || keys.length === 0)
+    return undefined;
+  const isWorking = (key: KeyEntry): boolean => isRetiredByStatement(key, migration);
+  const stepOf = (key: KeyEntry): RetirementStep => (isWorking(key) ? nextStepOfWorking(key) : nextStepOf(key));
+  const isNeeded = (step: RetirementStep): boolean => keys.some((key) => stepOf(key) === step);
   if (isNeeded(1)) {
     const when = `When the applications use ${to.name}, stop the old keys from encrypting and signing.`;
     return { command: 'retire --step 1', before: [when], step: 1 };
   }
-  if (isNeeded(2))
-    return {
-      command: 'retire --step 2',
-      before: ['When nothing needs the old keys any more, switch them off.'],
-      step: 2,
-    };
+  if (isNeeded(2)) {
+    const when = keys.some((key) => stepOf(key) === 2 && isWorking(key))
+      ? 'When no application uses the old keys any more, take step 2, which starts the waiting time.'
+      : 'When nothing needs the old keys any more, switch them off.';
+    return { command: 'retire --step 2', before: [when], step: 2 };
+  }
   const before = ['Step 3 destroys the old keys for ever. It needs two approvers in the devices file.'];
-  const end = endOfWaitingTime(settled, choices.daysOfStep3);
+  const end = endOfWaitingTime(keys, choices.daysOfStep3);
   if (end === undefined || end <= Date.now()) return { command: 'retire --step 3', before, step: 3 };
   const canSkip = ledger.checks.get(old?.device.serial ?? '')?.simulated.includes(from.name) === true;
   before.push(
@@ -195,17 +201,22 @@ function lastCheck({ known: { ledger, records }, migration: { old }, settled }: 
   return hasExpired ? { command: 'check', before: ['Copies have expired since the last check.'] } : undefined;
 }
 
-function evidence({ known, migration: { file, from }, settled }: Situation): NextCommand {
+function evidence({ known, migration: { file, from, choices }, settled }: Situation): NextCommand {
   const inFolder = (name: string): string => relative('.', resolve(dirname(file), name));
   const [key, usual] = [inFolder(USUAL_KEY), inFolder(USUAL_EVIDENCE)];
   const lastWork = known.records.reduce((last, record) => Math.max(last, lastWorkOf(record)), 0);
   const signedAt = statSync(join(usual, 'SHA256SUMS.sig'), { throwIfNoEntry: false })?.mtimeMs ?? -1;
   if (signedAt > lastWork && existsSync(join(usual, 'overview.json'))) return { command: null, before: [] };
   const before: string[] = [];
+  const isRetired = canRetireKeys(from) && choices.isWithoutSwitchOff;
   // If keys were replaced, the check itself has this warning.
-  if (!canSwitchOffKeys(from) && settled.every(({ arrival }) => arrival?.kind !== 'successor'))
+  if (!canSwitchOffKeys(from) && !isRetired && settled.every(({ arrival }) => arrival?.kind !== 'successor'))
     before.push(
       `keyferry switches off no keys on ${from.name}, so they still work. Repeat keyferry check just before anything is deleted there.`,
+    );
+  if (canRetireKeys(from) && !isRetired && settled.length > 0)
+    before.push(
+      `To let keyferry retire destroy the old keys first, add this line to ${file}: ${WITHOUT_SWITCH_OFF}: true`,
     );
   if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quoted(key)}`);
   return { command: `evidence --all --key ${quoted(key)} --out ${quoted(unusedName(usual))}`, before };

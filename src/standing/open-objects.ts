@@ -96,7 +96,9 @@ const isUndecided = ({ entry }: PlacedKey, serial: string | undefined): boolean 
 const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
 
 function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
-  if (arrival === null || !FINISHED.includes(place) || entry.objection !== undefined) return false;
+  // A key that an application still uses needs only a step of its retirement again.
+  const isObjected = entry.objection !== undefined && entry.objection.finding !== 'in-use';
+  if (arrival === null || !FINISHED.includes(place) || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
   const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;

@@ -4,7 +4,7 @@
  */
 import { count, dayOf, keys, time } from '../encoding/quantities.ts';
 import { isOff } from '../ledger/entry.ts';
-import { retirementOf, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { retirementOf, startOfWaiting, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
@@ -36,11 +36,15 @@ export const PLACES: Readonly<Record<Place, { readonly name: string; readonly st
   needsAttention: { name: 'failed or missing', style: 'failed' },
 };
 
-/** The place `retired` has the keys of two steps. Only step 2 switches a key off. */
-export const STOPPED_ENCRYPTING = 'stopped encrypting';
+/** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
+export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
 
-export const placeWords = ({ place, entry }: PlacedKey): string =>
-  place === 'retired' && !isOff(entry.decryption) ? STOPPED_ENCRYPTING : PLACES[place].name;
+export function placeWords({ place, entry }: PlacedKey): string {
+  if (place !== 'retired') return PLACES[place].name;
+  const [stopped, switchedOff, stated] = RETIRED_WORDS;
+  if (entry.isStatedUnused) return stated;
+  return isOff(entry.decryption) ? switchedOff : stopped;
+}
 
 export interface Overview {
   /** The number of objects on the old devices, with those that runs have destroyed. */
@@ -56,7 +60,7 @@ export interface Overview {
   readonly next: string | null;
   /** Undefined if the state directory has no migration, so that `next` is a single playbook. */
   readonly standing: Standing | undefined;
-  /** When the last key that is switched off may be destroyed, in milliseconds since the epoch. */
+  /** When the last key that has passed step 2 may be destroyed, in milliseconds since the epoch. */
   readonly waitingTimeEnds: number | undefined;
   readonly places: Places;
   /** The number of runs that this overview knows. */
@@ -122,7 +126,8 @@ function keySentences(
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
   const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
-  const halfRetired = existing.filter(({ encryption, decryption }) => isOff(encryption) && !isOff(decryption)).length;
+  const halfRetired = existing.filter((entry) => isOff(entry.encryption) && startOfWaiting(entry) === undefined).length;
+  const stated = existing.filter(({ isStatedUnused }) => isStatedUnused).length;
   const unused = existing.filter((entry) => retirementOf(entry) !== undefined);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
@@ -153,6 +158,11 @@ function keySentences(
       unused.length,
       `# old key is unused (step 2 of 3)${waiting('its')}.`,
       `# old keys are unused (step 2 of 3)${waiting('their')}.`,
+    ),
+    ...sentence(
+      stated,
+      `# old key still works, but is stated to be unused (step 2 of 3)${waiting('its')}.`,
+      `# old keys still work, but are stated to be unused (step 2 of 3)${waiting('their')}.`,
     ),
     ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
   ];

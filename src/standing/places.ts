@@ -4,7 +4,7 @@
  */
 
 import { isPublicObject } from '../device/adapter.ts';
-import { isOff, type KeyEntry, type ObjectEntry, type Outcome } from '../ledger/entry.ts';
+import type { KeyEntry, ObjectEntry, Outcome } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';
@@ -115,10 +115,10 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
 const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
   entry.hasOtherFormat === true && entry.decision === undefined && ledger.statementOf(entry) === null;
 
-/** A key that lacks only its exportable second copy has arrived, and has neither failed nor gone missing. */
+/** A key that is still in use, or lacks only its exportable second copy, has neither failed nor gone missing. */
 function isFaulty({ objection }: KeyEntry): boolean {
   const wait = objection && FINDINGS[objection.finding].wait;
-  return objection !== undefined && wait !== 'service' && wait !== 'escrow';
+  return objection !== undefined && objection.finding !== 'in-use' && wait !== 'service' && wait !== 'escrow';
 }
 
 function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {
@@ -134,7 +134,7 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   if (arrival !== null && isFaulty(entry)) return 'needsAttention';
   if (arrival === 'moved' && lacksFormatStatement(entry, ledger)) return 'otherFormat';
   if (ledger.awaitsTrust(entry)) return 'openTrust';
-  if (isOff(entry.encryption) || isOff(entry.decryption)) return 'retired';
+  if (entry.isSwitchedOff || entry.isStatedUnused) return 'retired';
   if (arrival !== null) return arrival;
   const packings = entry.packings.filter(({ state }) => state === 'holds');
   const isBackup = ({ locator }: (typeof packings)[number]): boolean =>

@@ -1,10 +1,12 @@
 /** Gives each task the lines for `migration.yaml` and the command that settle it. */
+
 import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { orError } from '../errors/or-error.ts';
 import { allowedChanges, sortedChanges } from '../keys/certificate-changes.ts';
 import { labelText } from '../keys/key-record.ts';
+import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { type Addition, editOf, type MigrationEdit } from '../playbook/migration-edit.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { NAMED_OBJECTS } from './open-work.ts';
@@ -31,12 +33,21 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
 }
 
 /** The words of these tasks say how to go on. */
-const WITHOUT_COMMAND: readonly TaskKind[] = ['signatures', 'simulated', 'too-early', 'last-statement'];
+const WITHOUT_COMMAND: readonly TaskKind[] = [
+  'signatures',
+  'simulated',
+  'working-keys',
+  'unused',
+  'unidentified',
+  'too-early',
+  'last-statement',
+];
 
 function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
   const { option, isStatement } = TASK_KINDS[kind];
   if (!isDue || WITHOUT_COMMAND.includes(kind)) return { command: null };
   if (kind === 'way-back') return { command: `rollback ${values[0]}` };
+  if (kind === 'in-use') return { command: 'retire --step 2' };
   if (option !== undefined) return { command: `${migrateCommand(how)} --${option}` };
   if (how.planFile === undefined) return { command: migrateCommand(how) };
   // A plan file does only what it has promised, and a new input may outdate it.
@@ -80,6 +91,10 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
       const manifest = { name, value, isChoice: true, comment: 'your manifest, if there is such data' };
       return [...(manifests.length === 0 ? [manifest] : []), ...(task.isDue || arrived.length > 0 ? [ELSEWHERE] : [])];
     }
+    case 'working-keys':
+      return choices.isWithoutSwitchOff ? [] : [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true }];
+    case 'unused':
+      return [{ section: 'inputs', name: 'unused', value: '"no application has used them since DATE, says NAME"' }];
     case 'last-statement':
       return [ELSEWHERE];
     case 'trust':

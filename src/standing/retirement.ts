@@ -1,7 +1,7 @@
 /** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
 import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
 import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
-import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS, retirementOf, startOfWaiting } from '../ledger/gate/waiting-time.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
@@ -10,6 +10,9 @@ export function nextStepOf(entry: KeyEntry): RetirementStep {
   const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
   return isUnseen ? 1 : nextStepOfSeen({ locator: entry.locator, uses: usesNow(entry) }, entry);
 }
+
+/** For a key that cannot be switched off. Step 1 has nothing to do for it. */
+export const nextStepOfWorking = (entry: KeyEntry | undefined): RetirementStep => (entry?.isStatedUnused ? 3 : 2);
 
 /** For a key whose uses are known. `entry` has the facts about it, if there are any. */
 export function nextStepOfSeen(
@@ -35,13 +38,13 @@ function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): 
 }
 
 /**
- * Returns when the last of these keys may be destroyed, in milliseconds since the epoch. Returns undefined if none is
- * switched off, or if the number of days is unknown. The playbook of step 3 checks each key itself.
+ * Returns when the last of these keys may be destroyed, in milliseconds since the epoch. Returns undefined if none has
+ * passed step 2, or if the number of days is unknown. The playbook of step 3 checks each key itself.
  */
 export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefined): number | undefined {
   let since: number | undefined;
   for (const key of keys) {
-    const at = key.destroyed === undefined ? retirementOf(key)?.at : undefined;
+    const at = key.destroyed === undefined ? startOfWaiting(key)?.at : undefined;
     if (at !== undefined) since = Math.max(since ?? at, at);
   }
   return since === undefined || days === undefined ? undefined : since + days * DAY_MS;

@@ -2,11 +2,13 @@
  * Says where a migration stands: which tasks are open, and which command comes next. It goes by the ledger and the
  * files of the migration, and reads no device, so all commands and pages agree.
  */
+
 import { resolve } from 'node:path';
+import { canRetireKeys } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
-import { type Locator, shownName } from '../keys/key-record.ts';
-import type { KeyEntry, KeyView } from '../ledger/entry.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -15,7 +17,8 @@ import { recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
-import { mergeTasks, newTask, type Task } from './tasks.ts';
+import { mergeTasks, type Task } from './tasks.ts';
+import { isUnidentified, taskAbout, workingKeyTasks } from './working-keys.ts';
 
 export interface Standing {
   readonly migration: FollowedMigration;
@@ -41,20 +44,12 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const { choices } = migration;
   const lacksStatement = (key: KeyEntry): boolean =>
     (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
-  const all = mergeTasks(tasks, lastStatement(next.step === 3 ? settled.filter(lacksStatement) : []));
+  // Step 3 asks for the statement about other data, even if every key has a copy.
+  const unstated =
+    next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isUnidentified(key, migration)) : [];
+  const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
+  const all = mergeTasks(tasks, [...working, ...taskAbout('last-statement', unstated)]);
   return { migration, tasks: withRemedies(all, migration, { wave: next.wave }), next };
-}
-
-/**
- * Step 3 asks for the statement about other data, even if every key has a copy. `unstated` are the keys without one.
- */
-export function lastStatement(
-  unstated: readonly Pick<KeyView, 'locator' | 'versionOf' | 'versions' | 'certificateLabel'>[],
-): readonly Task[] {
-  if (unstated.length === 0) return [];
-  const named = unstated.slice(0, NAMED_OBJECTS);
-  const objects = named.map((key) => ({ name: namedKey(key), label: shownName(key), hasArrived: true }));
-  return [newTask('last-statement', { count: unstated.length, objects })];
 }
 
 /** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */

@@ -5,6 +5,7 @@ import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abiliti
 import { quantity } from '../encoding/quantities.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { returnAdvice } from '../ledger/way-back.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { NAMED_OBJECTS } from './open-work.ts';
@@ -70,6 +71,12 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   unlisted,
   'not-retired': (task, { from }) =>
     `${from.name} is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
+  'working-keys': workingKeys,
+  'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on ${from.name}.`,
+  unused: (task, migration) =>
+    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input unused, which step 2 records.${refusedStatement(migration, 'unused')}`,
+  unidentified: (task, migration) =>
+    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. Give each key a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
     `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
@@ -93,6 +100,13 @@ const versions = (task: Task, device: string): string =>
 function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
   const backup = canSwitchOffKeys(from) ? ' A backup that another HSM has tried is enough too (hsm-backup).' : '';
   return `Name a second HSM under escrow. It gets exportable copies of ${which(task, 'key')}, because ${to.name} may need their material again.${backup}`;
+}
+
+function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
+  const way = choices.isWithoutSwitchOff
+    ? `Before retire destroys ${them(task)}, a person must say in the input unused that no application uses ${them(task)}.`
+    : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}.`;
+  return `keyferry cannot switch off ${which(task, 'key')} on ${from.name}, so ${NO_WARNING}. ${way}`;
 }
 
 function lostUses(task: Task): string {
@@ -139,9 +153,10 @@ function waysForData(migration: FollowedMigration): string {
   return `List ${listing}. Then say in the input elsewhere that there is no other data.${column}`;
 }
 
-function refusedStatement({ choices: { inputs } }: FollowedMigration): string {
-  const why = inputs.elsewhere ? whyNoStatement(inputs.elsewhere, 'elsewhere') : null;
-  return why === null ? '' : ` The present text under elsewhere does not count, because ${why}.`;
+function refusedStatement({ choices: { inputs } }: FollowedMigration, input = 'elsewhere'): string {
+  const text = inputs[input];
+  const why = text ? whyNoStatement(text, input) : null;
+  return why === null ? '' : ` The present text under ${input} does not count, because ${why}.`;
 }
 
 const columnFor = (column: string, { choices }: FollowedMigration): string =>

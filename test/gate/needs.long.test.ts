@@ -32,12 +32,12 @@ test.each(NEED_NAMES)('the situations have exactly the kinds of questions that a
 });
 
 test.each(OPEN_NEEDS)('the need $need is open if $name', async (situation) => {
-  const { need, prepare, spoil, blocks, warns = [], arrival = 'copy', laterLosses = [] } = situation;
+  const { need, prepare, spoil, blocks, warns = [], arrival = 'copy', laterLosses = [], unused } = situation;
   const fixture = await prepare();
   const keys = await withGate(fixture, async (_gate, read) => read);
   await spoil?.(fixture);
   await withGate(fixture, async (gate) => {
-    const subject = { gate, keys, file: join(fixture.dir, 'data/a.bin'), arrival, laterLosses };
+    const subject = { gate, keys, file: join(fixture.dir, 'data/a.bin'), arrival, laterLosses, unused };
     for (const [turn, kind] of [...blocks, ...warns].entries()) {
       const question = questionOf(kind, subject);
       expectOpen(situation, kind, await gate.judge(question));

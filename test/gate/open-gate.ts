@@ -46,12 +46,14 @@ export interface Subject {
   /** What the run of a plan will create. */
   readonly arrival: NonNullable<KeyQuestion['expected']>['kind'];
   readonly laterLosses: readonly string[];
+  /** Set if the step records this statement in the place of switching the key off. */
+  readonly unused?: string | undefined;
 }
 
-export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, laterLosses }: Subject): Question {
-  const record = keys.find((key) => (key.class === 'public') === (kind === 'public-key'));
+export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, laterLosses, unused }: Subject): Question {
+  const record = keys.find((key) => !key.isLogin && (key.class === 'public') === (kind === 'public-key'));
   if (record === undefined) throw new Error(`The old device has no key for the question ${kind}.`);
-  const key = { device: 'source', record, isClaimed: true, laterLosses };
+  const key = { device: 'source', record, isClaimed: true, laterLosses, unused };
   const expected = { kind: arrival, to: 'target' };
   const copies = gate.ledger.find(record)?.arrivals.map(({ locator }) => locator) ?? [];
   const copy = { loss: 'copy', device: 'source', planned: record, switchesOn: false, copies } as const;

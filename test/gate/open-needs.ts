@@ -1,4 +1,5 @@
 /** Situations in which one need is open, each with the kinds of questions that must refuse or warn because of it. */
+
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -9,9 +10,18 @@ import { template } from '../support/cryptoki-templates.ts';
 import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/listed-data.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration-fixture.ts';
+import {
+  aSigner,
+  asApplication,
+  prepareYubiHsm,
+  SIGNER_ID,
+  sign,
+  UNUSED,
+  WITHOUT_SWITCH_OFF,
+} from '../support/working-keys.ts';
 import type { Subject } from './open-gate.ts';
 
-export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses'>> {
+export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses' | 'unused'>> {
   readonly need: NeedName;
   readonly name: string;
   readonly prepare: () => Promise<MigrationFixture>;
@@ -78,6 +88,15 @@ async function addNamesake(fixture: MigrationFixture): Promise<void> {
   await inHsm(stateOf(fixture, 'target'), ({ module, session }) =>
     module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, attributes),
   );
+}
+
+async function statedOnYubiHsm(): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
+  await prepareYubiHsm(fixture, [aSigner('archive', SIGNER_ID)]);
+  fixture.describe(WITHOUT_SWITCH_OFF);
+  await fixture.migrate(0);
+  await fixture.retire(0, 2);
+  return fixture;
 }
 
 export const OPEN_NEEDS: readonly OpenNeed[] = [
@@ -217,5 +236,21 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     spoil: addNamesake,
     says: /has the same label and id/,
     blocks: ['check'],
+  },
+  {
+    need: 'applications',
+    name: 'the migration does not consent to a statement',
+    prepare: () => migrated(0),
+    unused: UNUSED,
+    says: /no migration of its device says without-switch-off/,
+    blocks: ['retire', 'switch-off', 'bare-switch-off', 'planned-switch-off'],
+  },
+  {
+    need: 'applications',
+    name: 'the audit log shows a use since the statement',
+    prepare: statedOnYubiHsm,
+    spoil: (fixture) => asApplication(fixture, (application) => sign(application, SIGNER_ID)),
+    says: /the authentication key 0x0009 has used it/,
+    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
   },
 ];

@@ -1,5 +1,6 @@
 /** Implements the methods of Device for one YubiHSM. The actions are in the folder actions/. */
 
+import type { LogMark, UsageLog } from '../../device/abilities.ts';
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type {
   Capabilities,
@@ -32,7 +33,7 @@ import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
 import { getOpaque } from './commands/objects.ts';
 import { fillYubiHsm } from './fill.ts';
-import { isOwnedCertificate, listedCertificates } from './objects/certificates.ts';
+import { certificateMarks, listedCertificates } from './objects/certificates.ts';
 import { forgetKeks, holdsKeks } from './objects/data-keys.ts';
 import { repeatedKeys } from './objects/duplicates.ts';
 import {
@@ -46,6 +47,7 @@ import {
 import { type HsmObject, kindOf, labelHexOf, locatorOf, recordOf } from './objects/key-model.ts';
 import { locate, refOf } from './objects/locate.ts';
 import { logProblem } from './objects/request-checks.ts';
+import { LogWatch } from './objects/usage-log.ts';
 import { routesOn } from './objects/wrap-routes.ts';
 import { ALGORITHM } from './wire/algorithms.ts';
 import { ALL_DOMAINS, domainsText, OBJECT_TYPE } from './wire/objects.ts';
@@ -63,12 +65,14 @@ const BATCH = 32;
 export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
   readonly #hsm: YubiHsm;
   readonly #options: YubiHsmDeviceOptions;
+  readonly #logWatch: LogWatch;
   readonly fill?: (request: FillRequest) => Promise<number>;
 
   constructor(options: YubiHsmDeviceOptions) {
     super(options.hsm, YUBIHSM_ACTIONS);
     this.#hsm = options.hsm;
     this.#options = options;
+    this.#logWatch = new LogWatch(options.hsm);
     Object.assign(this, holdsKeks(options.hsm));
     if (options.settings.driver === 'simulated') this.fill = (request) => fillYubiHsm(this.#hsm, request);
   }
@@ -111,7 +115,7 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     const keyFingerprint =
       fingerprint === undefined ? null : await fingerprintKey(hsm, object, fingerprint.salt, fingerprint.methods);
     const record = recordOf(hsm.serial, object, { kcv, fingerprint: keyFingerprint });
-    return (await isOwnedCertificate(hsm, object.info)) ? { ...record, isCertificate: true } : record;
+    return { ...record, ...(await certificateMarks(hsm, object.info)) };
   }
 
   /**
@@ -142,6 +146,15 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
   async identity(key: KeyRef): Promise<Uint8Array> {
     const { info } = await this.#locate(key);
     return Buffer.from([info.type, info.sequence, info.algorithm, info.origin, info.capabilities].join());
+  }
+
+  async serialOfLog(): Promise<string> {
+    return this.#hsm.serial;
+  }
+
+  readUsageLog(after: LogMark | null): Promise<UsageLog> {
+    this.#hsm.logWatch = this.#logWatch;
+    return this.#logWatch.report(after);
   }
 
   /** Each command adds an entry to the device's audit log. If the log may become full, the whole step is blocked. */

@@ -66,6 +66,8 @@ export class YubiHsm {
   salt: Uint8Array | null = null;
   /** The newest entry of the audit log that this process has read. The next entries must follow it. */
   lastLogEntry: LogEntry | null = null;
+  /** Set once a command has asked which keys other logins have used. */
+  logWatch: { beforeCall(): Promise<void> } | null = null;
   /** Ids that `freeId` has returned. Their objects may not exist yet. */
   readonly #promised = new Set<number>();
 
@@ -104,6 +106,7 @@ export class YubiHsm {
    * KeyferryError.
    */
   async call<Request, Reply>(command: Command<Request, Reply>, request: Request, what: string): Promise<Reply> {
+    await this.logWatch?.beforeCall();
     try {
       return await this.#withRetry(command, request);
     } catch (error) {
@@ -165,11 +168,13 @@ export class YubiHsm {
     return state === null ? null : state !== OPTION_VALUE.off;
   }
 
-  /** Returns the codes of the commands that the audit log records, or null if the session may not read this option. */
-  async auditedCommands(): Promise<ReadonlySet<number> | null> {
+  /**
+   * Maps the code of each command that the firmware has to true if the audit log records it. Returns null if the
+   * session may not read this option.
+   */
+  async auditSwitches(): Promise<ReadonlyMap<number, boolean> | null> {
     const switches = await this.#option('command-audit', OPTION.commandAudit, readSwitches);
-    if (switches === null) return null;
-    return new Set([...switches].flatMap(([code, state]) => (state === OPTION_VALUE.off ? [] : [code])));
+    return switches && new Map([...switches].map(([code, state]) => [code, state !== OPTION_VALUE.off]));
   }
 
   async #option<Value>(name: string, option: number, read: (value: Uint8Array) => Value): Promise<Value | null> {

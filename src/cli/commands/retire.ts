@@ -1,5 +1,6 @@
 /** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
 
+import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
@@ -9,11 +10,16 @@ import { canAsk } from '../terminal/prompt.ts';
 import { retiredAmount } from '../views/migration-view.ts';
 import { attended, type Options } from './migrate.ts';
 
-const QUESTIONS: Readonly<Record<string, string>> = {
-  'retire-1': 'Step 1: stop encrypting and signing with KEYS?',
-  'retire-2': 'Step 2: switch off KEYS?',
-  'retire-3': 'Step 3: destroy KEYS for ever?',
-};
+function questionOf({ stages: [plan], from }: MigrationDocument): string {
+  if (plan === undefined) return '';
+  const { stage, workingKeys = 0, summary } = plan;
+  const keys = `${retiredAmount(plan)} on ${from}`;
+  if (stage === 'retire-1') return `Step 1: stop encrypting and signing with ${keys}?`;
+  if (stage === 'retire-3') return `Step 3: destroy ${keys} for ever?`;
+  if (workingKeys === 0) return `Step 2: switch off ${keys}?`;
+  const record = `record that no application uses ${quantity(workingKeys, 'key')}`;
+  return workingKeys === summary.move ? `Step 2: ${record} on ${from}?` : `Step 2: switch off ${keys}, and ${record}?`;
+}
 
 export async function retire(
   shell: Shell,
@@ -26,11 +32,6 @@ export async function retire(
   const step = given.step === undefined ? undefined : (Number(given.step) as RetirementStep);
   // Nobody could agree to the next step, so the command only shows it.
   const options = { ...given, step, dryRun: given.dryRun || (step === undefined && !canAsk(shell.io)) };
-  const question = ({ stages: [stage], from }: MigrationDocument): string =>
-    (QUESTIONS[stage?.stage ?? ''] ?? '').replace(
-      'KEYS',
-      () => `${stage === undefined ? 'keys' : retiredAmount(stage)} on ${from}`,
-    );
-  const { exitCode } = await attended(shell, options, question, (attendant) => retireKeys(shell, options, attendant));
+  const { exitCode } = await attended(shell, options, questionOf, (attendant) => retireKeys(shell, options, attendant));
   return exitCode;
 }

@@ -31,6 +31,8 @@ function headLines(document: MigrationDocument, styles: Styles, first: readonly 
     inUse: 'still encrypt or sign',
     decryptOnly: 'only decrypt or verify',
     switchedOff: 'switched off',
+    working: 'still work, and nobody can switch them off',
+    statedUnused: 'still work, but are stated to be unused',
     destroyed: 'destroyed',
     stillNeeded: `still needed on ${from}`,
   } as const;
@@ -49,7 +51,8 @@ function headLines(document: MigrationDocument, styles: Styles, first: readonly 
 }
 
 /** Public keys encrypt too, so step 1 changes some of them. No total counts them as keys. */
-export function retiredAmount({ summary: { move, duplicate }, publicKeys }: StageDocument): string {
+export function retiredAmount({ summary, publicKeys, stage, workingKeys = 0 }: StageDocument): string {
+  const [move, { duplicate }] = [summary.move - (stage === 'retire-2' ? workingKeys : 0), summary];
   if (publicKeys === 0) return quantity(move || duplicate, 'key');
   const publics = quantity(publicKeys, 'public key');
   return move === publicKeys ? publics : `${quantity(move - publicKeys, 'key')} and ${publics}`;
@@ -92,6 +95,11 @@ function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationV
 
 export function stageWork(stage: StageDocument): string {
   const retiring = RETIREMENT_VERBS[stage.stage];
+  const { workingKeys = 0, summary } = stage;
+  if (retiring !== undefined && workingKeys > 0) {
+    const recorded = `${quantity(workingKeys, 'key')} will ${RETIREMENT_STEPS.unused.will}`;
+    return workingKeys === summary.move ? recorded : `${retiredAmount(stage)} will ${retiring}, and ${recorded}`;
+  }
   if (retiring !== undefined) return `${retiredAmount(stage)} will ${retiring}`;
   const amount = quantity(amountOf(stage), stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);
   if (stage.stage === 'escrow') return `${amount} will be copied to the escrow device ${stage.device}`;
@@ -174,7 +182,9 @@ export async function showMigrationPlan(
   await screen.result(lines.join('\n'));
   for (const { stage, will, keys } of plan.stages)
     if (keys !== undefined)
-      await (await import('./step-keys-view.ts')).showStepKeys(screen, keys, RETIREMENT_VERBS[stage] ?? will);
+      await (await import('./step-keys-view.ts')).showStepKeys(screen, keys, ({ unused }) =>
+        stage === 'retire-2' && unused !== undefined ? RETIREMENT_STEPS.unused.will : (RETIREMENT_VERBS[stage] ?? will),
+      );
   await showAsks(screen, plan, options);
 }
 

@@ -7,7 +7,7 @@ import { count, quantity } from '../../encoding/quantities.ts';
 import { openWorkJson, withCarried } from '../../report/open-work-json.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
 import type { Concern } from '../../standing/concern.ts';
-import { type Overview, PLACES, placeWords, STOPPED_ENCRYPTING } from '../../standing/overview.ts';
+import { type Overview, PLACES, placeWords, RETIRED_WORDS } from '../../standing/overview.ts';
 import type { Place } from '../../standing/places.ts';
 import { nextArguments } from '../../standing/standing.ts';
 import { needsPeople } from '../../standing/tasks.ts';
@@ -91,13 +91,13 @@ async function showText(screen: Screen, overview: Overview, options: OverviewOpt
 }
 
 function placeLines({ counts, places }: Overview, styles: Styles): readonly string[] {
-  const stopped = places.keys.filter((key) => placeWords(key) === STOPPED_ENCRYPTING).length;
+  const countOf = (words: string): number => places.keys.filter((key) => placeWords(key) === words).length;
   return ORDER.flatMap((place) => {
     const [symbol, style] = LOOKS[place];
     const line = (many: number, name: string): readonly string[] =>
       many === 0 ? [] : [`  ${count(many).padStart(8)}  ${styles[style](symbol)} ${name}`];
     if (place !== 'retired') return line(counts[place], PLACES[place].name);
-    return [...line(stopped, STOPPED_ENCRYPTING), ...line(counts.retired - stopped, PLACES.retired.name)];
+    return RETIRED_WORDS.flatMap((words) => line(countOf(words), words));
   });
 }
 

@@ -15,6 +15,8 @@ export interface RollbackCounts {
   readonly staying: number;
   /** True if a device only schedules the deletion of its copies. */
   readonly isScheduled: boolean;
+  /** The number of `keys` for which only a statement is withdrawn. */
+  readonly statements: number;
 }
 
 /**
@@ -42,6 +44,8 @@ const KINDS = {
 
 const SCHEDULED = { undone: 'will be scheduled for deletion', before: 'is scheduled for deletion or gone' } as const;
 
+const STATEMENT = { undone: 'statement is withdrawn', before: 'is withdrawn already' } as const;
+
 interface ViewOptions {
   readonly run: string;
   readonly isJson: boolean;
@@ -63,8 +67,10 @@ class Tally {
   readonly keys: number[] = [];
   staying = 0;
   isScheduled = false;
+  statements = 0;
 
-  add({ index, stays, isScheduled }: RollbackItem): void {
+  add({ index, stays, isScheduled, isStatement }: RollbackItem): void {
+    if (isStatement && stays === null) this.statements += 1;
     if (isScheduled) this.isScheduled = true;
     if (stays !== null) this.staying += 1;
     else if (index !== null) this.keys.push(index);
@@ -114,11 +120,12 @@ async function showText(
     tally.add(item);
     const { objects, stays, overridden } = item;
     const label = item.name ?? item.label;
-    const { undone, before } = item.isScheduled ? SCHEDULED : KINDS[kind];
+    const usual = item.isStatement ? STATEMENT : KINDS[kind];
+    const { undone, before } = item.isScheduled ? SCHEDULED : usual;
     const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
     const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
     if (stays !== null && staying.length < limit)
-      staying.push([label, paintedCell(stayed, styles.yellow), screen.withOptions(stays)]);
+      staying.push([label, paintedCell(item.isStatement ? 'stays' : stayed, styles.yellow), screen.withOptions(stays)]);
     if (stays === null && leaving.length < limit)
       leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
   }
@@ -131,10 +138,14 @@ async function showText(
   return tally;
 }
 
-function restoredSummary({ keys, staying }: RollbackCounts): string {
-  if (keys.length + staying === 0) return 'No key is still switched off by this run, so there is nothing to roll back.';
-  const off = staying === 0 ? '' : ` ${quantity(staying, 'key stays', 'keys stay')} as they are.`;
-  return `${quantity(keys.length, 'key')} can be used again as before the run.${off}`;
+function restoredSummary({ keys, staying, statements }: RollbackCounts): string {
+  if (keys.length + staying === 0) return 'No key is still retired by this run, so there is nothing to roll back.';
+  const restored = keys.length - statements;
+  return [
+    ...(restored === 0 && statements > 0 ? [] : [`${quantity(restored, 'key')} can be used again as before the run.`]),
+    ...(statements === 0 ? [] : [`${quantity(statements, 'key')} will no longer count as unused.`]),
+    ...(staying === 0 ? [] : [`${quantity(staying, 'key stays', 'keys stay')} as they are.`]),
+  ].join(' ');
 }
 
 function summary({ keys, staying, isScheduled }: RollbackCounts, noun: string): string {

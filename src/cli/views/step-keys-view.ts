@@ -5,13 +5,19 @@ import { tableLines } from '../terminal/table.ts';
 
 const COLUMNS = [{ title: 'LABEL' }, { title: 'ID' }, { title: 'TYPE' }, { title: 'PLAN' }];
 
+type StepKey = NonNullable<StageDocument['keys']>[number];
+
 /** No cell is cut, because the operator must be able to recognise each key before it is destroyed. */
-export function showStepKeys(screen: Screen, keys: NonNullable<StageDocument['keys']>, will: string): Promise<void> {
-  const rows = keys.map(({ label, name, id, type, action, reason }) => [
-    name ?? label,
-    id === '' ? '-' : id,
-    type,
-    action === 'move' ? `will ${will}` : `no change: ${reason}`,
+export function showStepKeys(
+  screen: Screen,
+  keys: readonly StepKey[],
+  verbOf: (key: StepKey) => string,
+): Promise<void> {
+  const rows = keys.map((key) => [
+    key.name ?? key.label,
+    key.id === '' ? '-' : key.id,
+    key.type,
+    key.action === 'move' ? `will ${verbOf(key)}` : `no change: ${key.reason}`,
   ]);
   return resultLines(screen, tableLines(rows, { columns: COLUMNS, styles: screen.styles, width: null }));
 }

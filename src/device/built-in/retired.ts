@@ -40,7 +40,7 @@ export const retired = fileAction({
       days: required({
         kind: 'integer',
         minimum: 1,
-        description: 'the waiting time since its last use was switched off',
+        description: 'the waiting time since step 2 of its retirement',
       }),
     }),
     outputs: {},

@@ -16,6 +16,7 @@ import {
   usesIn,
 } from '../../keys/key-record.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
+import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
 import { object, required } from '../../schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
@@ -88,6 +89,8 @@ const STOPS: readonly Stop[] = [
 const UNKNOWN_USES =
   'the uses of its type are unknown, so keyferry cannot switch them off; retire it with the tool of the vendor';
 
+const FIXED_USES = `its usage can never be changed (CKA_MODIFIABLE is false); keyferry retire takes such a key if the migration says ${WITHOUT_SWITCH_OFF}: true`;
+
 function stopUsing<Connection extends ActingConnection>(
   usageSwitch: UsageSwitch<Connection>,
   { name, summary, establishes, uses, before }: Stop,
@@ -123,20 +126,14 @@ function stopUsing<Connection extends ActingConnection>(
     preview(connection, { key: ref }): readonly Finding[] {
       if (ref?.record === undefined) return [];
       const { attributes } = ref.record;
-      const early = usesIn(attributes, before);
+      const [early, planned] = [usesIn(attributes, before), plannedUses(ref)];
+      if (attributes.modifiable === false && early.length + planned.length > 0) return [block(FIXED_USES)];
       if (early.length > 0) return [block(`can still ${inList(early)}; run stop-encrypting first`)];
-      const planned = plannedUses(ref);
       const isUnknown = establishes === 'decryption-off' && hasUnknownUses(ref.record);
       if (isUnknown && ref.record.class === 'private') return [block(UNKNOWN_USES)];
       if (planned.length === 0) return [{ level: 'duplicate', reason: `${inList(uses)} are already off` }];
       const refusal = usageSwitch.refusal(connection, planned);
       if (refusal !== null) return [block(refusal)];
-      if (attributes.modifiable === false)
-        return [
-          block(
-            'its usage can never be changed (CKA_MODIFIABLE is false); stop all applications that use the key, and destroy it by hand when nobody needs its data any more',
-          ),
-        ];
       const derives = attributes.derive === true && !uses.includes('derive');
       return [
         note(`${inList(planned)} will be switched off`),

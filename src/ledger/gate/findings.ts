@@ -244,6 +244,16 @@ const TABLE = {
     advice: 'move-or-leave',
     wait: 'decision',
   },
+  'in-use': {
+    words: 'on NEW, but an application may still use it on OLD',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: false,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: null,
+  },
   'unknown-needs': {
     words: 'may be needed: the migration or a record cannot be read',
     mayGo: false,

@@ -2,8 +2,10 @@
  * The table of needs. The gate asks them in this order, and the first open need that blocks gives the finding. So the
  * needs that no copy can meet come first. questions.ts explains the kinds of questions.
  */
+
 import type { Answer } from './answers.ts';
 import type { Going, GoingCopy, GoingFile, GoingKey } from './going.ts';
+import { applications } from './needs/applications.ts';
 import { backups } from './needs/backups.ts';
 import { certificates } from './needs/certificates.ts';
 import { escrow } from './needs/escrow.ts';
@@ -104,6 +106,13 @@ export const NEEDS = {
     blocks: ['check'],
     warns: [],
     judge: ownName,
+  }),
+  // This need is the last one, because `retire` takes a key that is open only here through step 2 again.
+  applications: need({
+    title: 'applications that still use it',
+    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
+    warns: [],
+    judge: applications,
   }),
 };
 

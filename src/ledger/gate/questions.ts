@@ -14,6 +14,8 @@ export interface KeyQuestion extends Consent {
   readonly isClaimed: boolean;
   /** True for the keys of `retire`, which switches off only what it could also destroy. */
   readonly isRetired?: boolean;
+  /** Set if the key keeps its uses, and the step records this statement that no application needs them. */
+  readonly unused?: string | undefined;
   /** The roles of the devices on which later steps destroy a key for the same item. */
   readonly laterLosses?: readonly string[];
   readonly fresh?: FreshArrival | undefined;

@@ -1,10 +1,12 @@
 /**
  * Decides whether a retired key has been unused for long enough. PKCS#11 objects have no time of change, so the waiting
- * time is counted from the run that switched off decryption.
+ * time is counted from the run that switched off decryption, or that recorded the statement that the key is unused.
  */
+
 import type { RetirementVerdict } from '../../device/built-in/connection.ts';
 import { dayOf } from '../../encoding/quantities.ts';
 import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
+import { hasFixedUses } from '../../keys/working-key.ts';
 import { isOff, type KeyEntry, type SwitchOff } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
 
@@ -23,6 +25,10 @@ export function retirementOf({
   return { ...decryption, at: Math.max(decryption.at, encryption?.state === 'off' ? encryption.at : 0) };
 }
 
+/** Like `retirementOf`, but the statement about a key that cannot be switched off counts too. */
+export const startOfWaiting = (entry: KeyEntry): Pick<SwitchOff, 'by' | 'at' | 'isOver'> | undefined =>
+  entry.isStatedUnused ? entry.unused : retirementOf(entry);
+
 export interface WaitingTime {
   readonly ledger: Ledger;
   readonly days: number;
@@ -30,13 +36,13 @@ export interface WaitingTime {
   readonly now: number;
 }
 
-/** The key itself must still be without any use. `reason` is the end of a sentence about the key. */
+/** A key that was switched off must still be without any use. `reason` is the end of a sentence about the key. */
 export function judgeRetirement(record: KeyRecord, { ledger, days, now }: WaitingTime): RetirementVerdict {
   const refuse = (reason: string, end = 0) => ({ isReady: false, reason, end });
   const uses = usesIn(record.attributes);
-  if (uses.length > 0) return refuse(`can still ${uses.join(', ')}; run stop-encrypting and stop-decrypting first`);
   const entry = ledger.find(record);
-  const retirement = entry && retirementOf(entry);
+  if (uses.length > 0 && entry?.isStatedUnused !== true) return refuse(whyWorking(record, entry));
+  const retirement = entry && startOfWaiting(entry);
   if (retirement === undefined)
     return refuse(
       'no run in this state directory has retired it; use the state directory of the run that did, or run stop-decrypting here, which starts the waiting time today',
@@ -49,9 +55,16 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
   if (at > now)
     return refuse(`run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer`);
-  const since = `unused since ${dayOf(at)} (run ${run})`;
+  const since = `${entry?.isStatedUnused ? 'stated to be unused' : 'unused'} since ${dayOf(at)} (run ${run})`;
   const end = at + days * DAY_MS;
   return now < end
     ? refuse(`${since}, and may be destroyed after ${new Date(end).toISOString().slice(0, 16)}Z`, end)
     : { isReady: true, reason: since, end };
+}
+
+function whyWorking(record: KeyRecord, entry: KeyEntry | undefined): string {
+  if (!hasFixedUses(record))
+    return `can still ${usesIn(record.attributes).join(', ')}; run stop-encrypting and stop-decrypting first`;
+  if (entry?.objection?.finding === 'in-use') return entry.objection.reason;
+  return 'it cannot be switched off, and step 2 has not recorded that it is unused';
 }

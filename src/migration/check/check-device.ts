@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { carriesKeys } from '../../device/abilities.ts';
+import { carriesKeys, logsUse } from '../../device/abilities.ts';
 import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
@@ -128,6 +128,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     notes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
+  notes.push(...(await withRetry(clock, () => usageNotes(objects, options))));
   if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
   notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
   for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
@@ -177,6 +178,16 @@ async function notesAbout(
 
 const pinningNote = (names: readonly string[]): string =>
   `A CA has certified the successors of ${quantity(names.length, 'signing key')} (${firstNames(names.toSorted(), 3)}). A verifier that has pinned an old key or certificate still needs the new one.`;
+
+async function usageNotes(
+  objects: readonly CheckedObject[],
+  { old, ledger }: CheckOptions,
+): Promise<readonly string[]> {
+  if (!logsUse(old.device)) return [];
+  const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
+  const stated = keys.filter((key) => ledger.find(key)?.unused?.isWithdrawn === false);
+  return stated.length === 0 ? [] : await (await import('../../plan/working-keys.ts')).logNotes(old, stated, ledger);
+}
 
 async function requestNotes(
   objects: readonly CheckedObject[],
@@ -259,7 +270,10 @@ class Check {
     const isNeeded = ({ isLogin, isCertificate, locator }: KeyRecord): boolean =>
       !isLogin && !isCertificate && (ledger.isCounted(locator) || ledger.folders.opensBackup(locator));
     for await (const batch of old.device.inventory({ classes: ['secret', 'private'], fingerprint }))
-      onProgress(keys.push(...batch.filter(isNeeded).map(listedRecord)), null);
+      onProgress(
+        keys.push(...batch.filter((key) => isNeeded(key) && !ledger.isOfDestroyedPair(key)).map(listedRecord)),
+        null,
+      );
     keys.sort((a, b) => compareLocators(a.locator, b.locator));
     return keys.filter(({ locator }, at) => {
       const before = keys[at - 1];

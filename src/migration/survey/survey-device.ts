@@ -5,11 +5,14 @@ import { fileURLToPath } from 'node:url';
 import type { AdapterSpec, OtherObject } from '../../device/adapter.ts';
 import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
-import { canReencryptFiles } from '../../device/migration-abilities.ts';
+import { canReencryptFiles, canRetireKeys } from '../../device/migration-abilities.ts';
+import { quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
+import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { type MakePlanOptions, makePlan } from '../../plan/make-plan.ts';
@@ -87,7 +90,7 @@ export async function surveyDevice(
       routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
-      display.show(keys.push(...batch.map(listedRecord)), null);
+      display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
     for (const [target, found] of routes) {
@@ -319,4 +322,20 @@ async function certificatesOf(
     return [id, certificates.filter(Boolean)];
   };
   return new Map(await inParallel(locators, keysAtOnce([source]), read));
+}
+
+/** Returns the keys that `retire` could destroy, but not switch off. */
+export function workingKeysOf({ source, keys }: Pick<DeviceSurvey, 'source' | 'keys'>): readonly KeyRecord[] {
+  if (!canRetireKeys(source.settings)) return [];
+  const working = keys.filter(({ record }) => record.class !== 'public' && hasFixedUses(record));
+  return working.map(({ record }) => record);
+}
+
+/** Returns sentences about the signing keys that need a successor, and about the keys that cannot be switched off. */
+export function surveyNotes(survey: DeviceSurvey): readonly string[] {
+  const { signers = [], source } = survey;
+  const names = workingKeysOf(survey).map(shownName).sort();
+  if (names.length === 0) return signers;
+  const keys = `${quantity(names.length, 'key')} (${firstNames(names, 3)})`;
+  return [...signers, `keyferry cannot switch off ${keys} on ${source.settings.name}, so ${NO_WARNING}.`];
 }

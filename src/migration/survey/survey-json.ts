@@ -1,9 +1,11 @@
 /** Writes a survey as one JSON document, with a line for each key. */
 import { keyJson } from '../../report/key-json.ts';
 import { SURVEY_ROUTES } from './survey.ts';
-import type { DeviceSurvey } from './survey-device.ts';
+import { type DeviceSurvey, surveyNotes } from './survey-device.ts';
 
-export function* surveyJson({ source, targets, keys, signers = [] }: DeviceSurvey): Iterable<string> {
+export function* surveyJson(survey: DeviceSurvey): Iterable<string> {
+  const { source, targets, keys } = survey;
+  const notes = surveyNotes(survey);
   const summary = Object.fromEntries(
     Object.keys(SURVEY_ROUTES).map((route) => [route, keys.filter((key) => key.route === route).length]),
   );
@@ -12,7 +14,7 @@ export function* surveyJson({ source, targets, keys, signers = [] }: DeviceSurve
     serial: source.description.serial,
     to: targets.map((each) => each.settings.name),
     summary,
-    ...(signers.length > 0 && { notes: signers }),
+    ...(notes.length > 0 && { notes }),
   };
   yield `${JSON.stringify(head).slice(0, -1)},"keys":[`;
   for (const [index, { record, to = null, by = null, ...verdict }] of keys.entries()) {

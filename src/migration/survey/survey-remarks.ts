@@ -13,7 +13,7 @@ import { namedKey } from '../../plan-model/key-list.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../../session/caller.ts';
 import { byName } from './survey.ts';
-import { type DeviceSurvey, surveyDevice } from './survey-device.ts';
+import { type DeviceSurvey, surveyDevice, surveyNotes } from './survey-device.ts';
 
 export interface RemarkedSurvey extends DeviceSurvey {
   /** Full sentences about what the routes of the keys do not show. */
@@ -36,7 +36,7 @@ export async function surveyWithRemarks(
   return {
     ...survey,
     keys: survey.keys.toSorted(byName),
-    remarks: [...(survey.signers ?? []), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
+    remarks: [...surveyNotes(survey), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
   };
 }
 

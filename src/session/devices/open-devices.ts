@@ -4,6 +4,7 @@
  */
 
 import { existsSync } from 'node:fs';
+import { logsUse } from '../../device/abilities.ts';
 import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { endFormerHosts } from '../../device/hosting/end-device-hosts.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -123,10 +124,9 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
         return resolved;
       },
     };
-    if (settings.remote !== undefined)
-      return await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
-    await endFormerHosts(options.home, settings.name, (text) => void notice(text));
-    return await openHere(settings, context);
+    const device = await openHereOrRemote(settings, context, notice);
+    if (!logsUse(device)) return device;
+    return await (await import('../../ledger/usage-record.ts')).withUsageRecord(options.home, device);
   };
   const open = async (
     role: string,
@@ -158,6 +158,17 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
     },
   };
   return Object.assign(openFirst, { comparer });
+}
+
+async function openHereOrRemote(
+  settings: DeviceSettings,
+  context: OpenContext,
+  notice: Caller['notice'],
+): Promise<KeyDevice> {
+  if (settings.remote !== undefined)
+    return await (await import('./remote-device.ts')).openRemoteDevice(settings, settings.remote, context, notice);
+  await endFormerHosts(context.home, settings.name, (text) => void notice(text));
+  return await openHere(settings, context);
 }
 
 /** Opens the device on this computer, with its adapter and driver. */

@@ -1,4 +1,5 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
+import { logsUse } from '../../device/abilities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { keysSince } from '../../ledger/first-reading.ts';
 import { Ledger } from '../../ledger/ledger.ts';
@@ -40,6 +41,8 @@ export async function knownRuns(
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
   ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
+  ledger.readUsage = async (device) =>
+    logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device) : null;
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {

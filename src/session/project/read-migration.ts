@@ -10,9 +10,10 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError, orError } from '../../errors/or-error.ts';
 import { Problems, reasonIn } from '../../errors/problems.ts';
+import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import { readLeaveList } from '../../ledger/leave-list.ts';
-import { consentIn } from '../../ledger/run-facts.ts';
+import { asStatement, consentIn } from '../../ledger/run-facts.ts';
 import { trustFinder } from '../../ledger/trust-statements.ts';
 import { rowFinder } from '../../plan/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
@@ -232,6 +233,8 @@ async function choicesOf(
       const usual = defaultWaitingDays(migration, given.folder);
       return usual !== undefined && hasWaitingTime ? waitingDays : usual?.days;
     },
+    isWithoutSwitchOff: migration[WITHOUT_SWITCH_OFF] === true,
+    unused: asStatement(inputs.unused, 'unused'),
     quorum: approval?.quorum ?? 0,
     waves,
     waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),

@@ -57,6 +57,8 @@ export interface RollbackItem {
   readonly overridden?: string;
   /** True if a device only schedules the deletion of these objects. */
   readonly isScheduled?: true;
+  /** True if the run has only recorded the statement that the key is unused. */
+  readonly isStatement?: true;
 }
 
 /**
@@ -150,8 +152,12 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
       run.devices.get(target)?.description.capabilities.schedulesDeletion &&
       Object.values(spec.outputs).some(({ type }) => type === 'key'),
   );
+  const kind = {
+    ...(isScheduled && { isScheduled }),
+    ...(item.unused !== undefined && { isStatement: true as const }),
+  };
   return {
-    item: { index, key, label, ...shown, objects, stays, ...more, ...(isScheduled && { isScheduled }) },
+    item: { index, key, label, ...shown, objects, stays, ...more, ...kind },
     context: newContext(),
     creations,
   };

@@ -115,7 +115,7 @@ async function rollBackItem(run: RollbackRun, stored: StoredItem, options: Judge
   context.adoptObjects(creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
   const isUndone = (await undoAll(run, context)) === 'undone';
   const overridden = item.overridden === undefined ? '' : `; OVERRIDDEN: ${item.overridden}`;
-  const [undone, before, failed] = item.isScheduled ? SCHEDULED_WORDS : undoWords(run.plan);
+  const [undone, before, failed] = item.isScheduled ? SCHEDULED_WORDS : undoWords(run.plan, stored.item);
   await run.journal.append({
     kind: 'item',
     item: index,

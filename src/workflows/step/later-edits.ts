@@ -6,7 +6,7 @@
 import { dayOf } from '../../encoding/quantities.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
-import { DAY_MS, retirementOf } from '../../ledger/gate/waiting-time.ts';
+import { DAY_MS, startOfWaiting } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
@@ -69,7 +69,7 @@ export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: 
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
   if (choices === undefined || source.kind !== 'key') return null;
   const entry = ledger.find(source.record);
-  const retirement = entry && retirementOf(entry);
+  const retirement = entry && startOfWaiting(entry);
   return whyTooFewSignatures(run, choices) ?? (retirement ? whyTooEarly(run, choices, retirement.at) : null);
 }
 

@@ -35,7 +35,7 @@ export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'd
 }
 
 /** The fields that the gate adds to the intent of a call in the journal. */
-export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'overridden'>;
+export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'stated' | 'overridden'>;
 
 /** The reason for skipping a key, if people have edited the migration so that the key may no longer be retired. */
 export interface Withdrawal {
@@ -90,8 +90,11 @@ export async function passGate(
     if (isRetiring && verdict.isBlocked && isAboutLists(verdict)) return { withdrawn: verdict.reason };
     if (isItem && loss === 'key' && hasOtherTrust(planned, verdict))
       return { withdrawn: 'its statement about trust has changed since this run was planned' };
+    if (isItem && loss === 'key' && !verdict.isBlocked && hasOtherUnused(planned, verdict))
+      return { withdrawn: 'the statement that it is unused has changed since this run was planned' };
     passage = { ...passage, ...(verdict.isBlocked ? refuse(shownName(record), verdict.reason) : {}) };
-    if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
+    if (step.spec.establishes === 'unused') passage = { ...passage, stated: await statedAbout(run, step, record) };
+    else if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
   return passage;
 }
@@ -136,6 +139,15 @@ export async function passNamesake(
 function hasOtherTrust(planned: PlanItem | null, { answers }: Verdict): boolean {
   const statement = statementBehind(answers.trust);
   return planned?.trust !== undefined && statement !== undefined && statement !== planned.trust;
+}
+
+/** The approvers have read that the key still works, and who says that it is unused. */
+const hasOtherUnused = (planned: PlanItem | null, { answers }: Verdict): boolean =>
+  planned?.unused !== statementBehind(answers.applications);
+
+async function statedAbout(run: GatedRun, step: Step, { locator }: KeyRecord): Promise<Passage['stated']> {
+  const usage = await run.gate.ledger.readUsage(boundDevice(run.devices, step.target).device);
+  return { fingerprint: locator.fingerprint, logPosition: usage?.position, logEntry: usage?.last?.number };
 }
 
 const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['inputs'] =>

@@ -4,6 +4,7 @@
  */
 
 import { specsOf, tableOf } from '../../../device/kit/action.ts';
+import { unusedActions } from '../../../device/kit/unused-actions.ts';
 import {
   deleteCertificates,
   exportCertificates,
@@ -82,6 +83,7 @@ export const PKCS11_ACTIONS = tableOf<Token>([
   shareKey,
   requireSuccessor,
   ...USAGE_ACTIONS,
+  ...unusedActions<Token>(),
   wrapKey,
   wrapCopies,
   unwrapKey,

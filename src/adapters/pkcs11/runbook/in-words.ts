@@ -150,6 +150,10 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
         `See that these are false already: ${ENCRYPTING.map(ckaName).join(', ')}. If not, stop with this key.`,
         switchOff(args, DECRYPTING),
       ];
+    case 'record-unused':
+      return ['Leave the key as it is. Write down the date, and who says that no application uses the key any more.'];
+    case 'withdraw-unused':
+      return ['Write down that the statement about this key no longer holds.'];
     case 'restore-usage':
       return ['C_SetAttributeValue of this key: set to true again what you have switched off.'];
     case 'check-rewrap': {

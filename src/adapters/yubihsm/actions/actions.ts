@@ -6,6 +6,7 @@
 import { specsOf, tableOf } from '../../../device/kit/action.ts';
 import { sourceCompanions, targetCompanions } from '../../../device/kit/companions.ts';
 import { findKeyAmong, neverRewrapsInside } from '../../../device/kit/kek-actions.ts';
+import { unusedActions } from '../../../device/kit/unused-actions.ts';
 import { ownedCertificates } from '../objects/certificates.ts';
 import { keysNamed } from '../objects/data-keys.ts';
 import { requestCertificate, storeCertificate } from '../successors/certificates.ts';
@@ -64,6 +65,7 @@ export const YUBIHSM_ACTIONS = tableOf<YubiHsm>([
   attest,
   readLog,
   acknowledgeLog,
+  ...unusedActions<YubiHsm>(),
   deleteKey,
   deleteObject,
   generateSuccessor,

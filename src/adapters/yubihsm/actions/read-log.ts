@@ -54,9 +54,9 @@ const lineOf = (entry: LogEntry) => ({
  * Firmware 2.3.1 and later records almost nothing by default. The plan says so, because after the run it is too late.
  */
 async function unrecordedCommands(hsm: YubiHsm): Promise<readonly Finding[]> {
-  const audited = await hsm.auditedCommands();
+  const audited = await hsm.auditSwitches();
   if (audited === null) return [];
-  const missing = EVIDENCE_COMMANDS.filter((name) => !audited.has(COMMAND[name]));
+  const missing = EVIDENCE_COMMANDS.filter((name) => !audited.get(COMMAND[name]));
   if (missing.length === 0) return [];
   const isAll = missing.length === EVIDENCE_COMMANDS.length;
   const what = isAll ? 'commands that create, move or destroy objects' : missing.join(', ');

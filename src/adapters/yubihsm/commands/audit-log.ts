@@ -70,7 +70,7 @@ export function logDigest(entry: Omit<LogEntry, 'digest'>, previous: Uint8Array)
 }
 
 /** True if `entry` is unchanged and comes directly after `previous`. */
-export function followsInLog(entry: LogEntry, previous: LogEntry): boolean {
+export function followsInLog(entry: LogEntry, previous: Pick<LogEntry, 'number' | 'digest'>): boolean {
   if (entry.number !== ((previous.number + 1) & 0xffff)) return false;
   return Buffer.compare(entry.digest, logDigest(entry, previous.digest)) === 0;
 }

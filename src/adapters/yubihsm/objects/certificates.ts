@@ -7,7 +7,7 @@ import type { OtherObject } from '../../../device/adapter.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate, Certificates } from '../../../formats/certificates/certificates.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
 import { getOpaque, unpackedCertificate } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { idHex, objectName } from '../wire/object-names.ts';
@@ -30,17 +30,24 @@ function parsed(stored: Uint8Array): { readonly der: Uint8Array; readonly spki: 
   }
 }
 
+/** Returns null if the object is no certificate, or if this session cannot read it. */
+async function readCertificate(hsm: YubiHsm, info: ObjectInfo): Promise<ReturnType<typeof parsed>> {
+  if (info.algorithm !== X509 || sessionLacks(hsm, 'get-opaque') !== null) return null;
+  const what = `read the ${objectInWords(info)}`;
+  const stored = await hsm.call(getOpaque, { id: info.id }, what).catch((error: unknown) => {
+    if (isNamed(error, 'insufficient-permissions')) return null;
+    throw error;
+  });
+  return stored && parsed(stored);
+}
+
 /** Returns null if the key has no certificate that this session can read. */
 export async function certificateOf(hsm: YubiHsm, key: HsmObject): Promise<Certificate | null> {
   const { id, type } = key.info;
   if (type !== OBJECT_TYPE['asymmetric-key'] || sessionLacks(hsm, 'get-opaque') !== null) return null;
   const info = await hsm.info({ id, type: OBJECT_TYPE.opaque });
-  if (info?.algorithm !== X509) return null;
-  const stored = await hsm.call(getOpaque, { id }, `read the ${objectInWords(info)}`).catch((error: unknown) => {
-    if (isNamed(error, 'insufficient-permissions')) return null;
-    throw error;
-  });
-  const found = stored && parsed(stored);
+  if (info === null) return null;
+  const found = await readCertificate(hsm, info);
   const isOwn = found !== null && Buffer.compare(found.spki, await spkiOf(hsm, key)) === 0;
   return isOwn ? { der: found.der, label: labelHexOf(info) } : null;
 }
@@ -63,9 +70,15 @@ async function keyWithId(hsm: YubiHsm, id: number): Promise<HsmObject | null> {
   return info && { info, isHalf: false };
 }
 
-export async function isOwnedCertificate(hsm: YubiHsm, { id, algorithm }: ObjectInfo): Promise<boolean> {
-  const key = algorithm === X509 ? await keyWithId(hsm, id) : null;
-  return key !== null && ownsCertificate(key) && (await certificateOf(hsm, key)) !== null;
+/** Says whether an object of the inventory is the certificate of a key, or a certificate without a key. */
+export async function certificateMarks(
+  hsm: YubiHsm,
+  info: ObjectInfo,
+): Promise<Pick<KeyRecord, 'isCertificate' | 'isLoneCertificate'>> {
+  if (info.algorithm !== X509) return {};
+  const key = await keyWithId(hsm, info.id);
+  if (key === null) return (await readCertificate(hsm, info)) === null ? {} : { isLoneCertificate: true };
+  return ownsCertificate(key) && (await certificateOf(hsm, key)) !== null ? { isCertificate: true } : {};
 }
 
 /** A certificate that no key owns has its opaque object as the owner, so that it does not count twice. */

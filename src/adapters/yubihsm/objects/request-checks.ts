@@ -175,8 +175,8 @@ export async function logProblem(hsm: YubiHsm, calls: number): Promise<string | 
   const { logUsed, logTotal } = await hsm.deviceInfo();
   const free = logTotal - logUsed;
   if (free >= calls + LOG_MARGIN || (await hsm.forceAudit()) !== true) return null;
-  const audited = await hsm.auditedCommands();
-  if (audited !== null && !EVIDENCE_COMMANDS.some((name) => audited.has(COMMAND[name]))) return null;
+  const audited = await hsm.auditSwitches();
+  if (audited !== null && !EVIDENCE_COMMANDS.some((name) => audited.get(COMMAND[name]))) return null;
   return (
     `the audit log of ${hsm.name} has room for ${free} more of ${logTotal} entries, and force-audit is on: ` +
     'save its entries (read-log) and free its space (acknowledge-log) before this step'

@@ -146,7 +146,7 @@ const MEANINGS: ReadonlyMap<number, Meaning> = new Map<number, Meaning>([
     DEVICE_ERROR['log-full'],
     refused('its audit log is full and force-audit is on', {
       scope: 'run',
-      hint: 'Read the log, keep it, and set the log index; then try again',
+      hint: 'Save the log with the action read-log, and free it with acknowledge-log. If the full log stops these too, use "audit get" and "audit set" in yubihsm-shell. Then try again',
     }),
   ],
   [

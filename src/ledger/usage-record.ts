@@ -1,0 +1,110 @@
+/**
+ * Keeps what the audit log of an old device has shown about the use of its keys. Such a log is short, and keyferry's
+ * own calls overwrite it. So from step 2 of the retirement on, every command reads the log directly after its login.
+ *
+ * Each reading has a position, which is greater than that of all earlier readings. Step 2 records the position of its
+ * own reading in the journal, and only what later readings show counts.
+ */
+import { dirname } from 'node:path';
+import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
+import type { KeyDevice } from '../device/adapter.ts';
+import { methodsOf } from '../device/kit/device-methods.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
+import { withLock } from '../storage/lock.ts';
+import { pathExists } from '../storage/write-file.ts';
+import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
+
+const FORMAT = 1;
+const WHAT = 'The record of the audit log';
+const LOCK_WAIT_MS = 60_000;
+
+/** A position is the time of a reading in milliseconds since the epoch, unless the clock has been set back. */
+interface Positioned {
+  readonly position: number;
+}
+
+export interface UsageRecord extends Positioned {
+  readonly serial: string;
+  /** The position of the first reading. */
+  readonly start: number;
+  /** The newest entry that a reading has seen. */
+  readonly last: LogMark | null;
+  /** The newest reading which has found that entries are missing. */
+  readonly gap: Positioned | null;
+  /** The newest reading which has found that the log is off or cannot be read. */
+  readonly limit: (Positioned & { readonly text: string }) | null;
+  /** The newest use of each key by another login. */
+  readonly uses: readonly (LoggedUse & Positioned)[];
+}
+
+/** Reads the log of the device, and returns the record once the reading is on disk. */
+export async function recordUsage(home: string, device: LogsUse): Promise<UsageRecord> {
+  const serial = await device.serialOfLog();
+  const path = ledgerPath(home, 'usage', serial);
+  await createLedgerFolder(dirname(path), WHAT);
+  const lock = { path: path.replace(/\.jsonl$/, '.lock'), waitMs: LOCK_WAIT_MS, purpose: 'the record of an audit log' };
+  return await withLock(lock, async () => {
+    const earlier = (await pathExists(path)) ? await readUsage(path) : undefined;
+    const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);
+    const position = Math.max(Date.now(), (earlier?.position ?? 0) + 1);
+    const all = [...(earlier?.uses ?? []), ...uses.map((use) => ({ ...use, position }))];
+    const record: UsageRecord = {
+      serial,
+      position,
+      start: earlier?.start ?? position,
+      last,
+      gap: hasGap ? { position } : (earlier?.gap ?? null),
+      limit: limit === null ? (earlier?.limit ?? null) : { position, text: limit },
+      uses: [...new Map(all.map((use) => [use.handle, use])).values()],
+    };
+    await writeLines(path, WHAT, { format: FORMAT, ...record }, []);
+    return record;
+  });
+}
+
+async function readUsage(path: string): Promise<UsageRecord> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'This file had what an audit log has shown. Delete it, roll back step 2 of the retirement, and take that step again.',
+    });
+  for await (const head of valuesIn(path, damaged)) {
+    const { format, ...record } = head as UsageRecord & { readonly format?: unknown };
+    if (typeof format === 'number' && format > FORMAT) throw newerRecord(path);
+    if (format === FORMAT && typeof record.position === 'number' && Array.isArray(record.uses)) return record;
+  }
+  throw damaged('it is not the record of an audit log');
+}
+
+/** Reads the log now and when the device is closed, if step 2 has begun a record for this device. */
+export async function withUsageRecord(home: string, device: KeyDevice & LogsUse): Promise<KeyDevice> {
+  const readIfRecorded = async (): Promise<void> => {
+    if (await pathExists(ledgerPath(home, 'usage', await device.serialOfLog()))) await recordUsage(home, device);
+  };
+  try {
+    await readIfRecorded();
+  } catch (error) {
+    await device.close();
+    throw error;
+  }
+  return {
+    ...methodsOf(device),
+    async close() {
+      // If this reading fails, the next one finds the same entries, or reports a gap.
+      await readIfRecorded().catch(operatorError);
+      await device.close();
+    },
+  };
+}
+
+/** Says what the log cannot show for the time since the reading with the position `since`. */
+export function doubtsAbout(device: string, record: UsageRecord, since: number): readonly string[] {
+  const { position, start, gap, limit } = record;
+  const hasGap = start > since || (gap !== null && gap.position > since);
+  const opening = limit?.position === position ? 'The' : 'An earlier reading since step 2 says: the';
+  return [
+    ...(limit !== null && limit.position >= since ? [`${opening} audit log of ${device} ${limit.text}.`] : []),
+    ...(hasGap ? [`The audit log of ${device} has a gap since step 2, so keyferry has not seen all its entries.`] : []),
+    `Silence in the audit log of ${device} proves nothing, and an application that has keyferry's own login cannot be told apart from keyferry.`,
+  ];
+}

@@ -1,0 +1,60 @@
+/** Sorts the keys for which nothing but their retirement is left by the step that each needs next. */
+import type { KeyEntry, KeyView } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { FollowedMigration } from '../standing/followed-migration.ts';
+import type { Context } from '../standing/object-needs.ts';
+import { nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../standing/retirement.ts';
+import { isRetiredByStatement, isUnidentified } from '../standing/working-keys.ts';
+import type { Parts } from './result.ts';
+import type { Stage } from './stage.ts';
+
+export class ReadyKeys {
+  readonly #keys: readonly KeyView[];
+  readonly #ledger: Ledger;
+  readonly #migration: FollowedMigration;
+  readonly #steps = new Map<KeyView, RetirementStep>();
+
+  constructor(keys: readonly KeyView[], { ledger, migration }: Context) {
+    this.#keys = keys;
+    this.#ledger = ledger;
+    this.#migration = migration;
+    for (const key of keys) {
+      const entry = ledger.find(key);
+      if (entry !== undefined && isUnidentified(entry, migration)) continue;
+      this.#steps.set(key, this.#isWorking(key) ? nextStepOfWorking(entry) : nextStepOfSeen(key, entry));
+    }
+  }
+
+  before(step: RetirementStep): readonly KeyView[] {
+    return this.#keys.filter((key) => this.#steps.get(key) === step);
+  }
+
+  /** A key that has missed an earlier step goes into the plan too, which then says so. */
+  dueFor(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
+    if (skipWait && step === 3) return this.before(3);
+    const due = this.#keys.filter((key) => (this.#steps.get(key) ?? Number.POSITIVE_INFINITY) <= step);
+    const lacksStatement = step === 2 && this.#migration.choices.unused === undefined;
+    return lacksStatement ? due.filter((key) => !this.#isWorking(key)) : due;
+  }
+
+  /** The playbook of step 2 gets the statement only if one of its keys needs it. */
+  inputFor(keys: readonly KeyView[]): Stage['input'] {
+    return { unused: keys.some((key) => this.#isWorking(key)) ? (this.#migration.choices.unused ?? '') : '' };
+  }
+
+  entriesOf(keys: readonly KeyView[]): readonly KeyEntry[] {
+    return keys.flatMap((key) => this.#ledger.find(key) ?? []);
+  }
+
+  get standing(): Omit<NonNullable<Parts['standing']>, 'destroyed' | 'stillNeeded'> {
+    const ordinary = (step: RetirementStep): number => this.before(step).filter((key) => !this.#isWorking(key)).length;
+    const counts = { inUse: ordinary(1), decryptOnly: ordinary(2), switchedOff: ordinary(3) };
+    if (!this.#migration.choices.isWithoutSwitchOff) return counts;
+    const statedUnused = this.before(3).length - counts.switchedOff;
+    return { ...counts, working: this.#keys.filter((key) => this.#isWorking(key)).length - statedUnused, statedUnused };
+  }
+
+  #isWorking(key: KeyView): boolean {
+    return isRetiredByStatement(key, this.#migration);
+  }
+}

@@ -1,0 +1,54 @@
+/** Finds what people must do before `retire` can take the keys that cannot be switched off. */
+import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import { shownName } from '../keys/key-record.ts';
+import type { KeyEntry, KeyView } from '../ledger/entry.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import { NAMED_OBJECTS } from './open-work.ts';
+import type { RetirementStep } from './retirement.ts';
+import { newTask, type Task, type TaskKind } from './tasks.ts';
+
+type NamedKey = Pick<KeyView, 'locator' | 'versionOf' | 'versions' | 'certificateLabel'>;
+
+/** For a device whose keys can be retired. */
+export const isWorkingKey = (
+  { hasFixedUses }: Pick<KeyView, 'hasFixedUses'>,
+  { from }: Pick<FollowedMigration, 'from'>,
+): boolean => hasFixedUses === true || !canSwitchOffKeys(from);
+
+/** True if the migration retires this key on a statement. Without the consent, the first two steps block the key. */
+export const isRetiredByStatement = (key: Pick<KeyView, 'hasFixedUses'>, migration: FollowedMigration): boolean =>
+  migration.choices.isWithoutSwitchOff && isWorkingKey(key, migration);
+
+/** Nothing shows which material such a key has, so `retire` leaves it on its device. */
+export const isUnidentified = (entry: KeyEntry, migration: FollowedMigration): boolean =>
+  isRetiredByStatement(entry, migration) && entry.mark === undefined;
+
+/** Returns no task if there are no keys. */
+export function taskAbout(kind: TaskKind, keys: readonly NamedKey[], fields: Partial<Task> = {}): readonly Task[] {
+  if (keys.length === 0) return [];
+  const all = keys.map((key) => ({ name: namedKey(key), label: shownName(key), hasArrived: true }));
+  const objects = all.sort((one, other) => Number(one.label > other.label) - Number(one.label < other.label));
+  return [newTask(kind, { count: keys.length, objects: objects.slice(0, NAMED_OBJECTS), ...fields })];
+}
+
+/** `keys` need nothing but their retirement. `step` is the step that comes next, if any does. */
+export function workingKeyTasks(
+  keys: readonly KeyEntry[],
+  migration: FollowedMigration,
+  step: RetirementStep | undefined,
+): readonly Task[] {
+  const { isWithoutSwitchOff, unused } = migration.choices;
+  const working = keys.filter((key) => isWorkingKey(key, migration));
+  const inUse = working.filter(({ objection }) => objection?.finding === 'in-use');
+  if (!isWithoutSwitchOff) return taskAbout('working-keys', step === undefined ? inUse : working);
+  const unidentified = working.filter((key) => isUnidentified(key, migration));
+  const unstated = working.filter((key) => !key.isStatedUnused && !isUnidentified(key, migration));
+  const [first] = inUse;
+  const remarks = first === undefined ? [] : [`The check says about ${shownName(first)}: ${first.objection?.reason}.`];
+  return [
+    ...taskAbout('in-use', inUse, { remarks }),
+    ...taskAbout('unused', step === 2 && unused === undefined ? unstated : []),
+    ...taskAbout('unidentified', unidentified),
+  ];
+}
