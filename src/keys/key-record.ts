@@ -273,8 +273,8 @@ export interface KeyRecord {
   /** True for an object of the inventory that is a certificate, if the device has no private key with its id. */
   readonly isLoneCertificate?: true;
   /**
-   * For a non-exportable key whose device has finer rights than the attributes: these rights, in a form that only its
-   * adapter reads. A successor on a device of the same kind gets no others.
+   * For a key whose device has finer rights than the attributes: these rights, in a form that only its adapter reads. A
+   * copy or a successor on a device of the same kind gets no others.
    */
   readonly rights?: string;
   /** Set if the key cannot be used in spite of its attributes: the state that its device reports. */

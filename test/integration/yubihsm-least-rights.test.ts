@@ -1,27 +1,31 @@
 /**
- * Tests the capabilities that docs/2-move/yubihsm.md lists for an authentication key. Each playbook runs with these
+ * Tests the capabilities that the manual lists for an authentication key. Each playbook runs with these
  * capabilities, and fails if any one of them is missing.
  */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { isCapabilityName } from '../../src/adapters/yubihsm/wire/capabilities.ts';
+import type { CapabilityName } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import { planOf, runPlan } from '../support/engine-harness.ts';
-import { capabilitiesIn, putLoginKey } from '../support/yubihsm-login-key.ts';
+import { documentedRights, type LoginRights, putLoginKey } from '../support/yubihsm-login-key.ts';
 import { newYubiFixture, openYubiRoute, type YubiFixture, yubiPlaybook } from '../support/yubihsm-route-fixture.ts';
 
-const documented = (playbook: string): readonly string[] =>
-  capabilitiesIn(readFileSync(join(import.meta.dirname, '../../docs/2-move/yubihsm.md'), 'utf8'), playbook);
+const OF_KEYS: readonly CapabilityName[] = [
+  'exportable-under-wrap',
+  'sign-ecdsa',
+  'encrypt-ecb',
+  'decrypt-ecb',
+  'encrypt-cbc',
+  'decrypt-cbc',
+];
 
 /** Creates authentication key 2 with these capabilities, and one key of each kind that can be moved. */
-async function fixtureWith(names: readonly string[]): Promise<YubiFixture> {
+async function fixtureWith(rights: LoginRights): Promise<YubiFixture> {
   const fixture = await newYubiFixture(async (token) => {
     const common = { label: 'payments-1', extractable: true };
     await token.perform({ action: 'generate-ec-key-pair', args: { ...common, curve: 'P-256' } });
     await token.perform({ action: 'generate-key', args: { ...common, type: 'aes', bits: 256 } });
   });
-  await putLoginKey(fixture.state('token'), names);
+  await putLoginKey(fixture.state('token'), rights, OF_KEYS);
   return fixture;
 }
 
@@ -45,17 +49,16 @@ async function failureOf(fixture: YubiFixture, name: string): Promise<string | n
 }
 
 describe.each(['yubihsm-to-kms', 'yubihsm-to-kms-symmetric', 'external-cmk'])('%s', (name) => {
+  const rights = documentedRights(name);
+
   it('runs with the documented capabilities', async () => {
-    const names = documented(name);
-    expect(names.filter((each) => !isCapabilityName(each))).toEqual([]);
-    expect(names.length).toBeGreaterThan(3);
-    expect(await failureOf(await fixtureWith(names), name)).toBe(null);
+    expect(await failureOf(await fixtureWith(rights), name)).toBe(null);
   });
 
   it('does not run if any one of them is missing', async () => {
-    const names = documented(name);
-    for (const lacking of names) {
-      const failure = await failureOf(await fixtureWith(names.filter((each) => each !== lacking)), name);
+    for (const lacking of rights.capabilities) {
+      const capabilities = rights.capabilities.filter((each) => each !== lacking);
+      const failure = await failureOf(await fixtureWith({ ...rights, capabilities }), name);
       expect([lacking, failure]).toEqual([lacking, expect.any(String)]);
     }
   });

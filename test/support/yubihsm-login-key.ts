@@ -1,30 +1,53 @@
-/** Gives a simulated YubiHSM an authentication key with few rights, as the manual recommends. */
+/** Reads the capabilities that the manual lists, and gives a simulated YubiHSM a login with exactly these. */
 import { staticKeysFromPassword } from '../../src/adapters/yubihsm/session/login.ts';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { ByteWriter, labelOf } from '../../src/adapters/yubihsm/wire/bytes.ts';
-import { capabilityMask, isCapabilityName } from '../../src/adapters/yubihsm/wire/capabilities.ts';
+import { type CapabilityName, capabilityMask, isCapabilityName } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { writeObjectHeader } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
+import { PAGES, textOf } from '../manual/page.ts';
 import { DeviceClient } from './yubihsm-device-client.ts';
 
-/** The capabilities of exportable AES keys and EC signing keys, and those of the wrap keys that carry them. */
-const DELEGATED = capabilityMask([
-  'exportable-under-wrap',
-  'export-wrapped',
-  'import-wrapped',
-  'sign-ecdsa',
-  'encrypt-ecb',
-  'decrypt-ecb',
-  'encrypt-cbc',
-  'decrypt-cbc',
-]);
+/** Stands in the line above the table, in whichever page has it. */
+const MARKER = '<!-- rights: yubihsm -->\n';
 
-/** Returns the capabilities in the row of a table whose first cell is `name`. */
-export const capabilitiesIn = (page: string, name: string): readonly string[] =>
-  new RegExp(`^\\| ${name} \\| ([a-z, -]+) \\|$`, 'm').exec(page)?.[1]?.split(', ') ?? [];
+export interface LoginRights {
+  readonly capabilities: readonly CapabilityName[];
+  readonly delegated: readonly CapabilityName[];
+}
 
-/** Creates authentication key 2, with the password of the factory. */
-export async function putLoginKey(stateDir: string, capabilities: readonly string[]): Promise<void> {
+function namesIn(cell = ''): readonly CapabilityName[] {
+  return (cell.match(/[^\s,]+/g) ?? []).map((name) => {
+    if (!isCapabilityName(name)) throw new Error(`The manual names "${name}", which is not a capability.`);
+    return name;
+  });
+}
+
+/** Returns the sum of the rows of the manual's table whose first cells are these tasks. */
+export function documentedRights(...tasks: readonly string[]): LoginRights {
+  const [table, ...others] = PAGES.flatMap((page) => textOf(page).split(MARKER).slice(1));
+  if (table === undefined || others.length > 0) throw new Error(`The manual must have one ${MARKER}`);
+  const rows = (table.split('\n\n')[0] ?? '').split('\n').map((line) => line.split('|').slice(1));
+  const chosen = tasks.map((task) => {
+    const row = rows.find(([first]) => first?.trim() === task);
+    if (row === undefined) throw new Error(`The table of capabilities has no row "${task}".`);
+    return row;
+  });
+  return {
+    capabilities: chosen.flatMap((row) => namesIn(row[1])),
+    delegated: chosen.flatMap((row) => namesIn(row[2])),
+  };
+}
+
+/**
+ * Creates authentication key 2, with the password of the factory. The manual also demands that it delegates the
+ * capabilities of the keys that move, which are `ofKeys`. A device uses it with `authentication-key: "0002"`.
+ */
+export async function putLoginKey(
+  stateDir: string,
+  { capabilities, delegated }: LoginRights,
+  ofKeys: readonly CapabilityName[] = [],
+): Promise<void> {
   const device = await openSimulatedYubiHsm({ stateDir });
   const client = await DeviceClient.open(device);
   const { enc, mac } = await staticKeysFromPassword('password');
@@ -33,9 +56,10 @@ export async function putLoginKey(stateDir: string, capabilities: readonly strin
     id: 2,
     label: labelOf('keyferry'),
     domains: 0xffff,
-    capabilities: capabilityMask(capabilities.filter(isCapabilityName)),
+    capabilities: capabilityMask(capabilities),
     algorithm: ALGORITHM['aes128-yubico-authentication'],
   });
-  await client.call('put-authentication-key', writer.u64(DELEGATED).bytes(enc).bytes(mac).toBytes());
+  writer.u64(capabilityMask([...delegated, ...ofKeys]));
+  await client.call('put-authentication-key', writer.bytes(enc).bytes(mac).toBytes());
   await device.close();
 }

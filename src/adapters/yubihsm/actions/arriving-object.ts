@@ -105,7 +105,8 @@ function rightsFor(args: ArrivingArguments): ArrivingRights | null {
   // The attributes in the playbook override those of the source key.
   const { extractable = false, ...requestedUsage } = keyAttributes(args.attributes);
   const exportable = extractable ? EXPORTABLE : 0n;
-  const native = rightsFromText(payload?.rights);
+  // A plan has no wrapped key yet.
+  const native = rightsFromText(payload === undefined ? args.like.record?.rights : payload?.rights);
   const requested = maskOf(args.capabilities);
   if (requested !== undefined) {
     return { capabilities: requested | exportable, domains: native?.domains, missingUses: [] };

@@ -19,7 +19,7 @@ import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { putPublicWrapKey } from '../commands/keys.ts';
 import { getRsaWrappedKey } from '../commands/wrapping.ts';
-import { fingerprintKey, fingerprintMethods } from '../objects/fingerprints.ts';
+import { blockMethods, fingerprintKey, fingerprintMethods } from '../objects/fingerprints.ts';
 import { attributesOf, type HsmObject, objectInWords, whyNotExportable } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';
 import { firmwareLacks, sessionLacks } from '../objects/request-checks.ts';
@@ -32,7 +32,7 @@ import {
   routeOf,
 } from '../objects/wrap-routes.ts';
 import { ALGORITHM, aesKeyBytes } from '../wire/algorithms.ts';
-import { capabilitiesBeyond, capabilityMask, capabilityNames, hasCapability } from '../wire/capabilities.ts';
+import { capabilitiesBeyond, capabilityMask, capabilityNames } from '../wire/capabilities.ts';
 import { idText } from '../wire/object-names.ts';
 import { OBJECT_TYPE } from '../wire/objects.ts';
 import { digestOfLabel, rsaUnwrap } from '../wire/rsa-wrap.ts';
@@ -47,12 +47,8 @@ const WHY_IN_CLEAR =
 
 /** Returns notes for the plan about a key that can be exported. */
 function notesOf(hsm: YubiHsm, { info }: HsmObject): readonly Finding[] {
-  const methods = fingerprintMethods(hsm);
-  const isCompared = (['encrypt-ecb', 'decrypt-ecb'] as const).some(
-    (method) => methods.includes(method) && hasCapability(info.capabilities, method),
-  );
-  if (isCompared) return [note(WHY_IN_CLEAR)];
-  const uncompared = `the exported bytes cannot be compared with the ${objectInWords(info)}, because the key or the authentication key lacks encrypt-ecb`;
+  if (blockMethods(hsm, info.capabilities).length > 0) return [note(WHY_IN_CLEAR)];
+  const uncompared = `the exported bytes cannot be compared with the ${objectInWords(info)}, because the key and the authentication key have no capability for ECB or CBC in common`;
   return [note(WHY_IN_CLEAR), note(uncompared)];
 }
 

@@ -24,7 +24,7 @@ import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
 import { putSymmetricKey as putCommand } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';
-import { fingerprintKey, fingerprintMethods } from '../objects/fingerprints.ts';
+import { blockMethods, fingerprintKey } from '../objects/fingerprints.ts';
 import { AES_ALGORITHM, objectInWords } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';
 import {
@@ -36,7 +36,6 @@ import {
   requestProblems,
   sessionLacks,
 } from '../objects/request-checks.ts';
-import { hasCapability } from '../wire/capabilities.ts';
 import { OBJECT_TYPE } from '../wire/objects.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
 import { choose, inWords, NEW_KEY, namesOf, rightsOf } from './new-object.ts';
@@ -71,11 +70,7 @@ const NOT_COMPARED =
   'with these capabilities, the new key could not be compared with its bytes, so keyferry does not import it';
 
 /** Returns undefined if a key with these rights could not be compared with its bytes. */
-function methodFor(hsm: YubiHsm, rights: bigint): ClearMethod | undefined {
-  const methods = fingerprintMethods(hsm);
-  const candidates = ['encrypt-ecb', 'decrypt-ecb'] as const;
-  return candidates.find((method) => methods.includes(method) && hasCapability(rights, method));
-}
+const methodFor = (hsm: YubiHsm, rights: bigint): ClearMethod | undefined => blockMethods(hsm, rights)[0];
 
 function problemsOf(hsm: YubiHsm, args: Args): readonly (string | null)[] {
   const old = firmwareLacks(hsm, [2, 3], 'AES keys', 'keep the bytes as an opaque object, or use a newer device');

@@ -130,7 +130,7 @@ export interface EcbRequest {
   readonly data: Uint8Array;
 }
 
-const BLOCK = 16;
+export const BLOCK = 16;
 
 function checkedBlocks(data: Uint8Array): Uint8Array {
   if (data.length === 0 || data.length % BLOCK !== 0) throw new WireError('the data are not whole blocks of 16 bytes');
@@ -151,6 +151,18 @@ const ecb = (name: 'encrypt-ecb' | 'decrypt-ecb'): Command<EcbRequest, Uint8Arra
 
 export const encryptEcb = ecb('encrypt-ecb');
 export const decryptEcb = ecb('decrypt-ecb');
+
+/** `encrypt-cbc` and `decrypt-cbc` with an IV of zero. For a single block, the result is the same as with ECB. */
+const zeroIvCbc = (name: 'encrypt-cbc' | 'decrypt-cbc'): Command<EcbRequest, Uint8Array> => ({
+  code: COMMAND[name],
+  effect: 'read',
+  encode: ({ id, data }) => new ByteWriter().u16(id).bytes(new Uint8Array(BLOCK)).bytes(checkedBlocks(data)).toBytes(),
+  decode: decodeBlocks,
+});
+
+export const encryptCbc = zeroIvCbc('encrypt-cbc');
+export const decryptCbc = zeroIvCbc('decrypt-cbc');
+
 /**
  * The request of `sign-hmac`. It does not name the hash, so the reply may have the length of any of the four hashes.
  */

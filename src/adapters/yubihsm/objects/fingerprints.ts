@@ -1,6 +1,6 @@
 /**
  * Fingerprints, check values and challenges of keys on the device (see src/keys/fingerprint.ts). Each of them uses the
- * key once, and may add an entry to the device's audit log. Only three bytes of the encrypted zero block leave this
+ * key, and may add entries to the device's audit log. Only three bytes of the encrypted zero block leave this
  * file, because the whole block is the hash key of GCM.
  */
 
@@ -15,7 +15,7 @@ import {
   PROBE_MESSAGE,
 } from '../../../keys/fingerprint.ts';
 import { spkiFromRsa } from '../../../keys/public-key.ts';
-import { decryptEcb, encryptEcb, signHmac } from '../commands/keys.ts';
+import { BLOCK, decryptCbc, decryptEcb, encryptCbc, encryptEcb, signHmac } from '../commands/keys.ts';
 import { getPublicKey } from '../commands/objects.ts';
 import { ALGORITHM, isEd25519, isRsa } from '../wire/algorithms.ts';
 import { type CapabilityName, hasCapability } from '../wire/capabilities.ts';
@@ -51,14 +51,41 @@ export async function spkiOf(hsm: YubiHsm, { info }: HsmObject): Promise<Uint8Ar
 
 const hasPublicHalf = ({ info }: HsmObject): boolean => kindOf(info).class !== 'secret';
 
+/**
+ * The commands that can compute each ECB method, in order of preference. The device has a capability for each cipher
+ * mode, and many keys have only those for CBC.
+ */
+const BLOCK_COMMANDS = {
+  'encrypt-ecb': [
+    { algorithm: 'aes-ecb', capability: 'encrypt-ecb', command: encryptEcb },
+    { algorithm: 'aes-cbc', capability: 'encrypt-cbc', command: encryptCbc },
+  ],
+  'decrypt-ecb': [
+    { algorithm: 'aes-ecb', capability: 'decrypt-ecb', command: decryptEcb },
+    { algorithm: 'aes-cbc', capability: 'decrypt-cbc', command: decryptCbc },
+  ],
+} as const;
+
+type BlockMethod = keyof typeof BLOCK_COMMANDS;
+type BlockCommand = (typeof BLOCK_COMMANDS)[BlockMethod][number];
+
+function blockCommands(hsm: YubiHsm, method: BlockMethod, keyCapabilities: bigint): readonly BlockCommand[] {
+  const common = keyCapabilities & hsm.authority.capabilities;
+  return BLOCK_COMMANDS[method].filter(
+    ({ algorithm, capability }) => hsm.hasAlgorithm(ALGORITHM[algorithm]) && hasCapability(common, capability),
+  );
+}
+
+/** Returns the methods with which this session can fingerprint an AES key that has these capabilities. */
+export const blockMethods = (hsm: YubiHsm, keyCapabilities: bigint): readonly BlockMethod[] =>
+  (['encrypt-ecb', 'decrypt-ecb'] as const).filter((method) => blockCommands(hsm, method, keyCapabilities).length > 0);
+
 /** Returns the methods that this device and this session support for at least some keys. */
 export function fingerprintMethods(hsm: YubiHsm): FingerprintMethod[] {
-  const may = (name: CapabilityName): boolean => hasCapability(hsm.authority.capabilities, name);
-  const hasEcb = hsm.hasAlgorithm(ALGORITHM['aes-ecb']);
+  const { capabilities } = hsm.authority;
   return [
-    ...(hasEcb && may('encrypt-ecb') ? ['encrypt-ecb' as const] : []),
-    ...(hasEcb && may('decrypt-ecb') ? ['decrypt-ecb' as const] : []),
-    ...(may('sign-hmac') ? ['mac' as const] : []),
+    ...blockMethods(hsm, capabilities),
+    ...(hasCapability(capabilities, 'sign-hmac') ? ['mac' as const] : []),
     'public-key',
   ];
 }
@@ -73,17 +100,39 @@ function mayUse(hsm: YubiHsm, { info }: HsmObject, type: number, capability: Cap
 
 const SYMMETRIC = OBJECT_TYPE['symmetric-key'];
 
+interface BlockRequest {
+  readonly method: BlockMethod;
+  readonly data: Uint8Array;
+  /** For messages. */
+  readonly what: string;
+}
+
+/** Returns the result of AES-ECB, or null if the key and the session have no capability in common that computes it. */
+async function ecbResult(hsm: YubiHsm, { info }: HsmObject, request: BlockRequest): Promise<Uint8Array | null> {
+  const { method, data, what } = request;
+  if (info.type !== SYMMETRIC) return null;
+  for (const { algorithm, command } of blockCommands(hsm, method, info.capabilities)) {
+    // CBC would chain the blocks, so each block gets a command of its own.
+    const length = algorithm === 'aes-cbc' ? BLOCK : data.length;
+    const result = await orNull(async () => {
+      const parts: Uint8Array[] = [];
+      for (let start = 0; start < data.length; start += length)
+        parts.push(await hsm.call(command, { id: info.id, data: data.subarray(start, start + length) }, what));
+      return new Uint8Array(Buffer.concat(parts));
+    });
+    if (result !== null) return result;
+  }
+  return null;
+}
+
 /** Returns the bytes to fingerprint, or null if this key or this session does not support the method. */
 async function probeKey(hsm: YubiHsm, object: HsmObject, method: FingerprintMethod): Promise<Uint8Array | null> {
   const { info } = object;
   const what = `fingerprint the ${objectInWords(info)}`;
   switch (method) {
     case 'encrypt-ecb':
-      if (!mayUse(hsm, object, SYMMETRIC, 'encrypt-ecb')) return null;
-      return await hsm.call(encryptEcb, { id: info.id, data: PROBE_BLOCKS }, what);
     case 'decrypt-ecb':
-      if (!mayUse(hsm, object, SYMMETRIC, 'decrypt-ecb')) return null;
-      return await hsm.call(decryptEcb, { id: info.id, data: PROBE_BLOCKS }, what);
+      return await ecbResult(hsm, object, { method, data: PROBE_BLOCKS, what });
     case 'mac':
       // Other devices also use HMAC-SHA-256. A fingerprint with another hash could not be compared.
       if (info.algorithm !== ALGORITHM['hmac-sha256']) return null;
@@ -111,7 +160,10 @@ export async function fingerprintKey(
   return null;
 }
 
-/** Returns six hex digits, or null if the key may not encrypt single blocks. */
+/**
+ * Returns six hex digits, or null if the key may not encrypt with ECB. CBC is not used: stored plans have no KCV for
+ * such keys, and their runs would take a new KCV for a changed key.
+ */
 export async function checkValue(hsm: YubiHsm, object: HsmObject): Promise<string | null> {
   if (!mayUse(hsm, object, SYMMETRIC, 'encrypt-ecb')) return null;
   const what = `make the check value of the ${objectInWords(object.info)}`;
@@ -124,9 +176,8 @@ export async function checkValue(hsm: YubiHsm, object: HsmObject): Promise<strin
 
 /** Returns null if this key cannot encrypt the data. */
 export async function makeChallenge(hsm: YubiHsm, object: HsmObject, data: Uint8Array): Promise<Uint8Array | null> {
-  if (!mayUse(hsm, object, SYMMETRIC, 'encrypt-ecb')) return null;
   const what = `challenge with the ${objectInWords(object.info)}`;
-  return await orNull(() => hsm.call(encryptEcb, { id: object.info.id, data }, what));
+  return await ecbResult(hsm, object, { method: 'encrypt-ecb', data, what });
 }
 
 /** Returns null if this key cannot decrypt the challenge. */
@@ -135,9 +186,8 @@ export async function answerChallenge(
   object: HsmObject,
   request: { readonly challenge: Uint8Array; readonly data: Uint8Array },
 ): Promise<boolean | null> {
-  if (!mayUse(hsm, object, SYMMETRIC, 'decrypt-ecb')) return null;
   const what = `answer with the ${objectInWords(object.info)}`;
-  const opened = await orNull(() => hsm.call(decryptEcb, { id: object.info.id, data: request.challenge }, what));
+  const opened = await ecbResult(hsm, object, { method: 'decrypt-ecb', data: request.challenge, what });
   return opened === null ? null : Buffer.compare(opened, request.data) === 0;
 }
 

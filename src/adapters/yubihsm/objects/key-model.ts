@@ -281,7 +281,7 @@ export function recordOf(
     kcv,
     attributes: attributesOf(object),
     ...(info.type === OBJECT_TYPE['authentication-key'] ? { isLogin: true } : {}),
-    ...(reason !== null && isKeyObject(info.type) ? { rights: allRightsText(info) } : {}),
+    ...(kind.class !== 'public' && isKeyObject(info.type) ? { rights: allRightsText(info) } : {}),
     exportable: reason === null,
     reason,
   };

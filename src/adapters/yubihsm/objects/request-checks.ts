@@ -96,11 +96,17 @@ const SINCE: readonly { readonly minor: number; readonly mask: bigint }[] = [
 const unknownTo = (hsm: YubiHsm): bigint =>
   SINCE.reduce((all, { minor, mask }) => (hsm.isFirmwareAtLeast(2, minor) ? all : all | mask), 0n);
 
+/** Source: the table of capabilities in lib/yubihsm.h of Yubico/yubihsm-shell, from 2.6.0 to 2.7.2. */
+const WRONG_BITS =
+  ' (yubihsm-shell before 2.7.3 sets wrong bits for public wrap keys; create the key with a newer one)';
+
 /** Returns null if the session has all these capabilities. */
 export function sessionLacks(hsm: YubiHsm, ...names: readonly CapabilityName[]): string | null {
   const has = hsm.authority.capabilities | unknownTo(hsm);
   const lacking = names.filter((name) => !hasCapability(has, name));
-  return lacking.length === 0 ? null : `${session(hsm)} lacks ${lacking.join(', ')}`;
+  if (lacking.length === 0) return null;
+  const cause = lacking.some((name) => name.endsWith('-public-wrap-key')) ? WRONG_BITS : '';
+  return `${session(hsm)} lacks ${lacking.join(', ')}${cause}`;
 }
 
 /** Returns null if the firmware is new enough. `instead` describes a route that would work. */

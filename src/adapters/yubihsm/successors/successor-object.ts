@@ -77,7 +77,7 @@ function capabilitiesOf({ type, attributes }: Described, args: Replaced, old: Ob
   const before = args.like.record?.attributes ?? {};
   const isChanged = usesIn({ ...before, ...keyAttributes(args.attributes) }).join() !== usesIn(before).join();
   if (old === undefined || isChanged) return capabilitiesFor(type, attributes).capabilities;
-  return old.capabilities | exportable(attributes.extractable);
+  return (old.capabilities & ~exportable(true)) | exportable(attributes.extractable);
 }
 
 /** `wanted`: the successor on a device that has every kind of key. Returns the reason if there can be none here. */

@@ -156,16 +156,16 @@ describe('export-key', () => {
     const blind = {
       type: 'aes',
       bits: 256,
-      label: 'cbc',
+      label: 'blind',
       id: '0101',
       extractable: true,
-      capabilities: ['encrypt-cbc'],
+      capabilities: ['wrap-data'],
     };
     const key = await make(device, blind);
     const found = await findingsOf(device, 'export-key', { key });
     expect(found).toEqual([
       expect.stringMatching(/^note: in plaintext on this computer/),
-      expect.stringMatching(/^note: the exported bytes cannot be compared with the symmetric-key 0x0101 "cbc"/),
+      expect.stringMatching(/^note: the exported bytes cannot be compared with the symmetric-key 0x0101 "blind"/),
     ]);
     expect((await exported(device, key)).reveal()).toHaveLength(32);
   });
