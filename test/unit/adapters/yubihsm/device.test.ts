@@ -255,7 +255,7 @@ describe('using keys', () => {
   });
 
   it('does without what the key or the session may not do', async () => {
-    const device = await open({}, { without: ['encrypt-ecb', 'sign-hmac'] });
+    const device = await open({}, { without: ['encrypt-ecb', 'encrypt-cbc', 'sign-hmac'] });
     expect((await device.describe()).capabilities.fingerprints).toEqual(['decrypt-ecb', 'public-key']);
     const key = await make(device, { id: '0001' });
     expect((await device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb', 'decrypt-ecb'] }))?.method).toBe(

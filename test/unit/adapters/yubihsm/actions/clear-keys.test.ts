@@ -116,7 +116,7 @@ describe('import-key and put-symmetric-key', () => {
     [{ material: clear(new Uint8Array(32)) }, 'all its bytes are the same, so it cannot be a key'],
     [{ material: new ClearKey('des3', BYTES.slice(0, 24)) }, 'a YubiHSM stores no triple-DES keys'],
     [{ material: { bytes: BYTES } }, 'must be an artifact (The key from export-key'],
-    [{ capabilities: ['encrypt-cbc'] }, 'could not be compared with its bytes'],
+    [{ capabilities: ['wrap-data'] }, 'could not be compared with its bytes'],
     [{ label: undefined }, 'it needs "label", or a key that it is "like"'],
   ])('refuses %o in the plan and in the run', async (more, reason) => {
     const device = await open();
