@@ -76,7 +76,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   unused: (task, migration) =>
     `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input unused, which step 2 records.${refusedStatement(migration, 'unused')}`,
   unidentified: (task, migration) =>
-    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. Give each key a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
+    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
     `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,

@@ -1,4 +1,5 @@
 /** Whole migrations in which every YubiHSM has a login with exactly the capabilities that the manual lists. */
+
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { REPOSITORY } from '../support/built-cli.ts';
 import { SimulatedDeks } from '../support/kek-fixture.ts';
 import { NO_QUOTAS } from '../support/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration-fixture.ts';
+import { WITHOUT_SWITCH_OFF } from '../support/working-keys.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../support/yubihsm-login-key.ts';
 
 const OLD = documentedRights('old device');
@@ -118,6 +120,23 @@ test('an RSA key with only sign-pkcs gets its escrow copy, although no login del
   fixture.describe('escrow: spare');
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
   expect(keysOn(fixture, 'spare')).toEqual(keysOn(fixture, 'source'));
+});
+
+test('the old keys are retired, and the log can be read', async () => {
+  const fixture = new MigrationFixture(yubihsms('source', 'target'));
+  const moving: readonly CapabilityName[] = ['sign-ecdsa', 'decrypt-cbc'];
+  await generate(fixture, moving, true);
+  await generate(fixture, ['sign-hmac'], false);
+  await logIn(fixture, 'source', documentedRights('old device', 'old device to retire'));
+  fixture.describe(WITHOUT_SWITCH_OFF);
+  await fixture.migrate(0, '--cut-over');
+  await fixture.retire(0, 2);
+  const { check } = await fixture.retire(4, 3);
+  expect(check?.notes.join()).toContain('is off for all commands that use keys');
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3);
+  expect(keysOn(fixture, 'source')).toEqual({});
 });
 
 test.each(['pkcs11', 'vault'])('a key with only CBC is compared with its copy on %s', async (adapter) => {

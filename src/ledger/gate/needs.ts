@@ -109,7 +109,7 @@ export const NEEDS = {
   }),
   // This need is the last one, because `retire` takes a key that is open only here through step 2 again.
   applications: need({
-    title: 'applications that still use it',
+    title: 'remaining use',
     blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
     warns: [],
     judge: applications,
