@@ -205,6 +205,11 @@ export interface Capabilities {
    * no quota.
    */
   readonly rates: Readonly<Record<string, number>>;
+  /**
+   * Lower quotas that the device may have in place of `rates`. A run changes to such a quota when the device keeps
+   * refusing the operation. `refusals` has the native names of the errors for a call above a quota.
+   */
+  readonly lowerRates?: { readonly rates: Readonly<Record<string, number>>; readonly refusals: readonly string[] };
 }
 
 /** Returns the methods with which the device can fingerprint keys of this type. */
@@ -537,6 +542,8 @@ export interface OpenContext {
   readonly typedSettings?: readonly string[] | undefined;
   /** The environment of the caller. Absent: the device is opened on another host, or by a test. */
   readonly env?: Readonly<Record<string, string | undefined>>;
+  /** The version of keyferry. Absent: a test opens the device. */
+  readonly version?: string;
   /** Absolute path of the state directory, which remembers refused PINs. */
   readonly home: string;
   /** True with `--retry-pin`: a PIN that was refused before may be tried again. */

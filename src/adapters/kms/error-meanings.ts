@@ -23,6 +23,19 @@ const credentials = (words: string): Meaning => ({ code: 'credentials-refused', 
  */
 export const SIGN_IN = /\baws (?:sso )?login\b/;
 export const SIGN_IN_ENDED: Meaning = credentials('the sign-in to AWS has expired, or there was none');
+/** The SDK's words for a profile with `mfa_serial`. Unlike the program aws, the SDK does not ask for the code. */
+const MFA_NEEDED = /requires multi-factor authentication/;
+const NO_MFA_CODE: Meaning = {
+  ...credentials('the profile needs an MFA code, for which keyferry cannot ask'),
+  hint: 'Run: eval "$(aws configure export-credentials --profile NAME --format env)". Then try again without the setting profile and without AWS_PROFILE.',
+};
+/** The names of the errors for a call above a request quota. */
+export const THROTTLING: readonly string[] = [
+  'ThrottlingException',
+  'Throttling',
+  'TooManyRequestsException',
+  'RequestLimitExceeded',
+];
 const BUSY: Meaning = { code: 'device-busy', words: 'AWS KMS is throttling' };
 const INTERNAL: Meaning = { code: 'device-busy', words: 'AWS KMS had an internal error', kind: 'unanswered' };
 export const CONNECTION_ENDED: Meaning = {
@@ -60,10 +73,7 @@ const TOKEN_HINT = 'Get new import parameters and wrap the key again under their
  * https://docs.aws.amazon.com/kms/latest/APIReference/CommonErrors.html
  */
 const NAMED: Readonly<Record<string, Meaning>> = {
-  ThrottlingException: BUSY,
-  Throttling: BUSY,
-  TooManyRequestsException: BUSY,
-  RequestLimitExceeded: BUSY,
+  ...Object.fromEntries(THROTTLING.map((name) => [name, BUSY])),
   ConflictException: { code: 'device-busy', words: 'another request is changing the same thing' },
   KMSInternalException: INTERNAL,
   InternalFailure: INTERNAL,
@@ -137,7 +147,10 @@ const NAMED: Readonly<Record<string, Meaning>> = {
   SerializationException: { code: 'argument-invalid', words: 'the request could not be read' },
   MalformedPolicyDocumentException: {
     code: 'argument-invalid',
-    words: 'the key policy is malformed, or would lock its author out',
+    // The error of a stopped run repeats these words, but not the hint.
+    words:
+      'the key policy is malformed, or would lock its author out because the role or user that runs keyferry is not among its administrators',
+    hint: 'Add that role or user to the input administrators, or allow it kms:PutKeyPolicy in your own key policy. Check that each principal exists.',
   },
   TagException: { code: 'argument-invalid', words: 'the tags are not valid' },
   UnsupportedOperationException: { code: 'capability-missing', words: 'this key, region or endpoint does not support' },
@@ -227,6 +240,7 @@ export function meaningOf(error: SdkError): Meaning | null {
   const meaning = Object.hasOwn(NAMED, error.name) ? NAMED[error.name] : undefined;
   // Other messages of the SDK may contain the output of a program that gives out credentials, so none is quoted.
   if (/^(Credentials|Token)ProviderError$/.test(error.name) && SIGN_IN.test(error.message)) return SIGN_IN_ENDED;
+  if (error.name === 'CredentialsProviderError' && MFA_NEEDED.test(error.message)) return NO_MFA_CODE;
   if (meaning !== undefined) return meaning;
   const { code } = error;
   if (code === PROXY_FAILED) return { ...AWAY, words: error.message, hint: 'Check the proxy, and the setting proxy.' };

@@ -103,6 +103,10 @@ const ALSO_NEEDED: Readonly<Partial<Record<OperationName, string>>> = {
   UpdateAlias: ', on the alias and on both keys',
 };
 
+/** ReEncrypt is the only operation whose permissions have other names (API reference, ReEncrypt). */
+const permissionOf = (operation: OperationName): string =>
+  operation === 'ReEncrypt' ? 'kms:ReEncryptFrom and kms:ReEncryptTo' : `kms:${operation}`;
+
 /**
  * The end of AWS's message if a policy denies a call or lacks a permission. It names the kind of policy, and nothing of
  * the request. https://docs.aws.amazon.com/IAM/latest/UserGuide/troubleshoot_access-denied.html
@@ -126,13 +130,16 @@ function permissionDetails(
   if (denying !== undefined)
     return {
       scope,
-      hint: `Change the ${denying} that denies kms:${operation}. Permissions in other policies do not help.${role}`,
+      hint: `Change the ${denying} that denies ${permissionOf(operation)}. Permissions in other policies do not help.${role}`,
     };
   const [, lacking = 'identity-based policy'] = LACKING.exec(message) ?? [];
   const place = /^(identity|resource)-based/.test(lacking)
     ? "in its IAM policy or the key's policy"
     : `in the ${lacking}`;
-  return { scope, hint: `Allow the caller kms:${operation}${ALSO_NEEDED[operation] ?? ''}, ${place}.${role}` };
+  return {
+    scope,
+    hint: `Allow the caller ${permissionOf(operation)}${ALSO_NEEDED[operation] ?? ''}, ${place}.${role}`,
+  };
 }
 
 function messageOf(error: Error, meaning: Meaning, context: FailureContext, isUnknown: boolean): string {
@@ -143,8 +150,8 @@ function messageOf(error: Error, meaning: Meaning, context: FailureContext, isUn
     meaning.code === 'credentials-refused'
       ? ` (${profile === undefined ? '' : `profile ${profile}, `}region ${region})`
       : '';
-  const isOperation = meaning.code === 'permission-missing' || meaning.code === 'capability-missing';
-  const permission = isOperation ? ` kms:${operation}` : '';
+  const lacking = meaning.code === 'capability-missing' ? ` kms:${operation}` : '';
+  const permission = meaning.code === 'permission-missing' ? ` ${permissionOf(operation)}` : lacking;
   const doubt = isUnknown ? '; AWS KMS may have done it' : '';
   const quote = quotedMessage(error, meaning, operation);
   return `${device}: could not ${what}${where}: ${meaning.words}${status}${permission}${credentialSource}${quote}${doubt}.`;

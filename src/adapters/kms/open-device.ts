@@ -43,7 +43,7 @@ import { tagsOfMark } from './key-tags.ts';
 import { describeKey, inWords, keyIdOf } from './locate.ts';
 import { type OperationName, SupportedOperations } from './operations.ts';
 import { IMPORT_MECHANISMS } from './routes.ts';
-import { readRates, readRegion, readSessions, readSettle, readTimeoutMs } from './settings.ts';
+import { readLowerRates, readRates, readRegion, readSessions, readSettle, readTimeoutMs } from './settings.ts';
 import { surroundingsOf } from './surroundings.ts';
 import { type ClientOptions, type KmsTransport, openTransport } from './transport.ts';
 
@@ -310,6 +310,7 @@ function describe(
   { serial, account, region, settle }: KmsConnection,
 ): DeviceDescription {
   const unknown = 'account unknown: the endpoint does not tell it; say account: in the devices file';
+  const lowerRates = readLowerRates(values);
   return {
     name,
     adapter,
@@ -333,6 +334,7 @@ function describe(
       capacity: null,
       settle: { reads: settle.reads, intervalMs: settle.intervalMs },
       rates: readRates(values),
+      ...(lowerRates && { lowerRates }),
     },
   };
 }

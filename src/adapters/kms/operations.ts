@@ -86,7 +86,7 @@ export const isChanging = (operation: OperationName): boolean => CHANGING.has(op
 
 /**
  * True if the SDK may repeat the operation by itself. GetParametersForImport changes nothing, but its quota allows only
- * one call in four seconds.
+ * one call per second.
  */
 export const isRepeatable = (operation: OperationName): boolean =>
   !isChanging(operation) && operation !== 'GetParametersForImport';

@@ -3,12 +3,13 @@
  * every AWS program.
  */
 
-import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
+import type { Capabilities, DeviceSettings, OpenContext } from '../../device/adapter.ts';
 import { PROXY_SETTING } from '../../device/kit/proxy.ts';
 import { readNumber, readText, type Values } from '../../device/kit/setting-values.ts';
 import { parseDuration } from '../../schema/duration.ts';
 import { type Field, type ObjectShape, optional, required } from '../../schema/shape.ts';
 import type { Settle } from './connection.ts';
+import { THROTTLING } from './error-meanings.ts';
 
 /**
  * The default request quotas of one account in one region, in calls per second. keyferry stays within them, and the
@@ -26,8 +27,9 @@ export const DEFAULT_QUOTAS: Readonly<Record<string, number>> = {
   DescribeKey: 2000,
   DisableKey: 5,
   EnableKey: 5,
+  GetKeyLastUsage: 5,
   GetKeyPolicy: 1000,
-  GetParametersForImport: 0.25,
+  GetParametersForImport: 1,
   GetPublicKey: 2000,
   ImportKeyMaterial: 15,
   ListAliases: 500,
@@ -44,6 +46,9 @@ export const DEFAULT_QUOTAS: Readonly<Record<string, number>> = {
   UpdateAlias: 5,
   UpdateKeyDescription: 5,
 };
+
+/** Older editions of the same page give these quotas, so an account may still have them. */
+const OLDER_QUOTAS: Readonly<Record<string, number>> = { GetParametersForImport: 0.25 };
 
 export const REGION = {
   kind: 'string',
@@ -130,9 +135,9 @@ export const readSessions = (values: Values, context: Pick<OpenContext, 'session
   Math.min(context.sessions, readNumber(values, 'sessions') ?? DEFAULT_SESSIONS);
 
 /** The calls per second for each operation in the devices file. 0: no limit. */
-export const readQuotas = (values: Values): Readonly<Record<string, number>> =>
-  typeof values.quotas === 'object' && values.quotas !== null
-    ? (values.quotas as Readonly<Record<string, number>>)
+export const readQuotas = (values: Values, setting = 'quotas'): Readonly<Record<string, number>> =>
+  typeof values[setting] === 'object' && values[setting] !== null
+    ? (values[setting] as Readonly<Record<string, number>>)
     : {};
 
 /** The default quotas with the changes of the devices file. Operations without a limit are left out. */
@@ -140,3 +145,10 @@ export const readRates = (values: Values): Readonly<Record<string, number>> =>
   Object.fromEntries(
     Object.entries({ ...DEFAULT_QUOTAS, ...readQuotas(values) }).filter(([, perSecond]) => perSecond > 0),
   );
+
+/** A quota in the devices file is the operator's word, so it has no lower one. */
+export function readLowerRates(values: Values): Capabilities['lowerRates'] {
+  const stated = readQuotas(values);
+  const rates = Object.entries(OLDER_QUOTAS).filter(([operation]) => stated[operation] === undefined);
+  return rates.length === 0 ? undefined : { rates: Object.fromEntries(rates), refusals: THROTTLING };
+}

@@ -8,7 +8,8 @@ import { ACCOUNT, REGION, readQuotas, readRegion, SHARED_SETTINGS } from '../../
 import type { ClientOptions } from '../../adapters/kms/transport.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { readNumber, readText } from '../../device/kit/setting-values.ts';
-import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { ANYTHING, type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';
 import { KMS_FAULTS_SHAPE, type KmsFault, readKmsFaults } from './faults.ts';
@@ -41,6 +42,17 @@ const SETTINGS: ObjectShape = {
       values: ['ignore', 'enforce'],
       description: 'enforce: requests above the quotas get ThrottlingException',
     }),
+    'service-quotas': optional({
+      kind: 'map',
+      of: { kind: 'number' },
+      keyPattern: '^[A-Z][A-Za-z]+$',
+      description: 'like quotas, but only the simulator knows them, and keyferry does not',
+    }),
+    'iam-policy': optional({
+      kind: 'map',
+      of: ANYTHING,
+      description: 'the IAM policy of the caller. With it, the simulator checks the permissions of each call',
+    }),
     'wrapping-keys': optional({
       kind: 'integer',
       minimum: 1,
@@ -69,7 +81,7 @@ export const simulatedKms: Driver = {
   },
 };
 
-async function openService({ values }: DeviceSettings): Promise<OpenedTransport> {
+async function openService({ name, values }: DeviceSettings): Promise<OpenedTransport> {
   const [{ openKmsService }, { openTransport }] = await Promise.all([
     import('./kms-service.ts'),
     import('../../adapters/kms/transport.ts'),
@@ -85,7 +97,8 @@ async function openService({ values }: DeviceSettings): Promise<OpenedTransport>
       credentials: { [accessKeyId]: secretAccessKey },
       faults: { faults: faultsOf(values.faults), seed: readNumber(values, 'fault-seed') },
       rates: readText(values, 'rates') === 'enforce' ? 'enforce' : 'ignore',
-      quotas: readQuotas(values),
+      quotas: { ...readQuotas(values), ...readQuotas(values, 'service-quotas') },
+      iamPolicy: await iamPolicyOf(name, values['iam-policy']),
       tokens: readText(values, 'tokens') === 'lenient' ? 'lenient' : 'strict',
       account: readText(values, 'account'),
       policyAccount: readText(values, 'policy-account'),
@@ -102,6 +115,19 @@ async function openService({ values }: DeviceSettings): Promise<OpenedTransport>
   };
   const { account, ...options } = await clientIn(readRegion(values));
   return { transport: await openTransport(options), account, driver: 'simulated', policyDelayMs: POLICY_DELAY_MS };
+}
+
+/** Rejects with `devices-invalid` if the setting is no policy. */
+async function iamPolicyOf(device: string, setting: unknown): Promise<string | undefined> {
+  if (setting === undefined) return undefined;
+  const { readStatements } = await import('./key-policy.ts');
+  const text = JSON.stringify(setting);
+  try {
+    readStatements(text, 'iam');
+  } catch (error) {
+    throw new KeyferryError('devices-invalid', `${device}: iam-policy is not valid. ${(error as Error).message}`);
+  }
+  return text;
 }
 
 const faultsOf = (setting: unknown): readonly KmsFault[] =>

@@ -1,8 +1,8 @@
 /**
- * Key policies. They are stored and returned unchanged, and calls are not checked against them. A policy is refused if
- * it is malformed, if a principal has an unknown form, or if it would lock out its author.
+ * Key policies and IAM policies. A key policy is stored and returned unchanged. It is refused if it is malformed, if a
+ * principal has an unknown form, or if it would lock out its author.
  */
-import { type AccountRegion, accountArn } from './arn.ts';
+import { type AccountRegion, accountArn, keyArn } from './arn.ts';
 import { refuse } from './service-error.ts';
 
 export const POLICY_NAME = 'default';
@@ -27,41 +27,72 @@ export const defaultPolicy = (place: AccountRegion): string =>
     2,
   );
 
-interface Statement {
+export interface Statement {
   readonly isAllow: boolean;
   readonly principals: readonly string[];
   readonly actions: readonly string[];
   readonly resources: readonly string[];
   /**
-   * True if the statement has NotAction, NotPrincipal, NotResource or Condition. Such statements are ignored in the
-   * lockout check.
+   * True if the statement has NotAction, NotPrincipal, NotResource or Condition. Such statements are ignored.
    */
   readonly isConditional: boolean;
 }
 
-export interface PolicyCheck {
+export interface Caller {
   readonly place: AccountRegion;
   readonly callerArn: string;
-  /** True if the caller accepts the risk of a lockout (BypassPolicyLockoutSafetyCheck). */
-  readonly isBypassed: boolean;
+  /** The statements of the caller's IAM policy. Null: IAM allows the caller everything. */
+  readonly iamPolicy: readonly Statement[] | null;
 }
 
-/** Throws ServiceError `MalformedPolicyDocumentException` or `LimitExceededException`. */
-export function requirePolicy(text: string, { place, callerArn, isBypassed }: PolicyCheck): void {
+/**
+ * `isBypassed`: the caller accepts the risk of a lockout (BypassPolicyLockoutSafetyCheck). Throws ServiceError
+ * `MalformedPolicyDocumentException` or `LimitExceededException`.
+ */
+export function requirePolicy(text: string, caller: Caller, isBypassed: boolean): void {
   if (Buffer.byteLength(text, 'utf8') > MAX_BYTES) refuse('LimitExceededException', 'The key policy is too long.');
-  const statements = readStatements(text);
-  for (const { principals } of statements)
+  for (const { principals } of readStatements(text, 'key'))
     for (const principal of principals)
       if (!PRINCIPAL.test(principal)) malformed('Policy contains a statement with one or more invalid principals.');
-  if (isBypassed) return;
-  const covers = ({ principals, actions, resources }: Statement): boolean =>
-    principals.some((principal) => isCaller(principal, place, callerArn)) &&
-    actions.some((action) => matches(action, 'kms:PutKeyPolicy')) &&
-    resources.some((resource) => resource === '*' || resource.startsWith('arn:'));
-  const isAllowed = statements.some((one) => one.isAllow && !one.isConditional && covers(one));
-  const isDenied = statements.some((one) => !one.isAllow && !one.isConditional && covers(one));
-  if (!isAllowed || isDenied)
+  // The caller needs kms:PutKeyPolicy, from an IAM policy or from the new key policy.
+  // https://docs.aws.amazon.com/kms/latest/developerguide/customer-managed-policies.html#iam-policy-example-create-key
+  if (!isBypassed && !isAllowedOnKey(caller, 'kms:PutKeyPolicy', { arn: keyArn(caller.place, '*'), policy: text }))
     malformed('The new key policy will not allow you to update the key policy in the future.');
+}
+
+const isAbout = ({ actions, isConditional }: Statement, action: string): boolean =>
+  !isConditional && actions.some((pattern) => matches(pattern, action));
+
+const iamStatements = (policy: readonly Statement[], action: string, resource: string): readonly Statement[] =>
+  policy.filter((one) => isAbout(one, action) && one.resources.some((pattern) => matches(pattern, resource)));
+
+/** `resource` is an ARN, or `*` for an operation without a resource. */
+export function isAllowedByIam({ iamPolicy }: Caller, action: string, resource: string): boolean {
+  if (iamPolicy === null) return true;
+  const statements = iamStatements(iamPolicy, action, resource);
+  return statements.length > 0 && statements.every(({ isAllow }) => isAllow);
+}
+
+/**
+ * A key policy that names the caller is enough. One that names the account only lets the IAM policy decide. A denial in
+ * either policy wins. https://docs.aws.amazon.com/kms/latest/developerguide/key-policy-default.html
+ */
+export function isAllowedOnKey(
+  caller: Caller,
+  action: string,
+  key: { readonly arn: string; readonly policy: string },
+): boolean {
+  const { place, callerArn, iamPolicy } = caller;
+  const statements = readStatements(key.policy, 'key').filter(
+    (one) => isAbout(one, action) && one.resources.some((resource) => resource === '*' || resource.startsWith('arn:')),
+  );
+  const naming = (names: readonly string[]): readonly Statement[] =>
+    statements.filter(({ principals }) => principals.some((principal) => names.includes(principal)));
+  const ofCaller = naming(['*', callerArn]);
+  const ofAccount = naming(accountNames(place));
+  const all = [...ofCaller, ...ofAccount, ...iamStatements(iamPolicy ?? [], action, key.arn)];
+  if (all.some(({ isAllow }) => !isAllow)) return false;
+  return ofCaller.length > 0 || (ofAccount.length > 0 && isAllowedByIam(caller, action, key.arn));
 }
 
 const malformed = (message: string): never => refuse('MalformedPolicyDocumentException', message);
@@ -73,11 +104,9 @@ const malformed = (message: string): never => refuse('MalformedPolicyDocumentExc
 const PRINCIPAL =
   /^(\*|\d{12}|arn:aws[a-z-]*:(iam|sts)::\d{12}:(root|(user|role|assumed-role|federated-user)\/[^\s:;*?]+)|[a-z0-9.-]+\.amazonaws\.com(\.cn)?)$/;
 
-function isCaller(principal: string, place: AccountRegion, callerArn: string): boolean {
-  // An account as principal allows everybody with IAM permissions. The simulated caller has all of them.
+function accountNames(place: AccountRegion): readonly string[] {
   const accounts = [place.account, place.policyAccount ?? place.account];
-  const arns = accounts.map((account) => accountArn({ ...place, account }));
-  return ['*', ...accounts, ...arns, callerArn].includes(principal);
+  return [...accounts, ...accounts.map((account) => accountArn({ ...place, account }))];
 }
 
 function matches(pattern: string, action: string): boolean {
@@ -88,7 +117,8 @@ function matches(pattern: string, action: string): boolean {
   return new RegExp(`^${source}$`, 'i').test(action);
 }
 
-function readStatements(text: string): readonly Statement[] {
+/** An IAM policy has no principals. Throws ServiceError `MalformedPolicyDocumentException`. */
+export function readStatements(text: string, kind: 'key' | 'iam'): readonly Statement[] {
   let policy: unknown;
   try {
     policy = JSON.parse(text);
@@ -99,14 +129,14 @@ function readStatements(text: string): readonly Statement[] {
   if (fields.Version !== undefined && fields.Version !== '2012-10-17' && fields.Version !== '2008-10-17')
     malformed('The policy has an unknown Version.');
   const list: readonly unknown[] = Array.isArray(fields.Statement) ? fields.Statement : [fields.Statement];
-  return list.map((one) => readStatement(record(one)));
+  return list.map((one) => readStatement(record(one), kind));
 }
 
-function readStatement(fields: Readonly<Record<string, unknown>>): Statement {
+function readStatement(fields: Readonly<Record<string, unknown>>, kind: 'key' | 'iam'): Statement {
   const { Effect: effect } = fields;
   if (effect !== 'Allow' && effect !== 'Deny') return malformed('A statement has no Effect of Allow or Deny.');
   const has = (name: string): boolean => fields[name] !== undefined;
-  if (!has('Principal') && !has('NotPrincipal')) malformed('A statement has no Principal.');
+  if (kind === 'key' && !has('Principal') && !has('NotPrincipal')) malformed('A statement has no Principal.');
   if (!has('Action') && !has('NotAction')) malformed('A statement has no Action.');
   if (!has('Resource') && !has('NotResource')) malformed('A statement has no Resource.');
   return {

@@ -10,11 +10,13 @@ import { meetDeadlines } from './deadlines.ts';
 import { hideNewKeys, Staleness } from './eventual-consistency.ts';
 import type { KmsFault, KmsFaultPlan } from './faults.ts';
 import { WrappingKeys } from './import-token.ts';
+import { readStatements, type Statement } from './key-policy.ts';
 import type { UsageRecord } from './key-record.ts';
 import { type Entry, KeyStore } from './key-store.ts';
 import { DroppedConnection, type HttpRequest, type HttpResponse } from './kms-server.ts';
 import type { Operation, OperationContext, Output } from './operation.ts';
 import { NOT_SIMULATED, OPERATIONS } from './operation-table.ts';
+import { requirePermissions } from './permissions.ts';
 import { Regions } from './regions.ts';
 import { RequestQuotas, throttle } from './request-quotas.ts';
 import { jsonResponse, refuse, ServiceError } from './service-error.ts';
@@ -40,6 +42,8 @@ export interface KmsServiceOptions {
   readonly signatures: SignatureMode;
   /** For `full`: maps access key ids to secret access keys. Default: EXAMPLE_CREDENTIALS. */
   readonly credentials?: Readonly<Record<string, string>>;
+  /** The IAM policy of the caller, as JSON. Calls must then be allowed by it and by the key policies. */
+  readonly iamPolicy?: string | undefined;
   readonly faults?: KmsFaultPlan;
   /** enforce: answers ThrottlingException above `quotas`. Default: `ignore`. */
   readonly rates?: 'ignore' | 'enforce';
@@ -93,6 +97,7 @@ class SimulatedKms implements KmsService {
   readonly region: string;
   readonly #options: KmsServiceOptions;
   readonly #place: AccountRegion;
+  readonly #iamPolicy: readonly Statement[] | null;
   readonly #store: KeyStore;
   readonly #regions: Regions;
   readonly #wrappingKeys: WrappingKeys;
@@ -108,6 +113,7 @@ class SimulatedKms implements KmsService {
     this.account = options.account ?? DEFAULT_ACCOUNT;
     this.region = options.region;
     this.#place = { account: this.account, region: this.region, policyAccount: options.policyAccount };
+    this.#iamPolicy = options.iamPolicy === undefined ? null : readStatements(options.iamPolicy, 'iam');
     this.#store = new KeyStore(options.stateDir, this.#place);
     this.#regions = new Regions(options.stateDir, this.#place);
     this.#wrappingKeys = new WrappingKeys({ poolSize: options.poolSize, given: options.wrappingKeys ?? [] });
@@ -164,7 +170,9 @@ class SimulatedKms implements KmsService {
     if (this.#options.rates === 'enforce') this.#quotas.take(name, nowMs);
     this.#store.refresh();
     meetDeadlines(this.#store, nowMs, (id) => this.#regions.having(id, nowMs).length > 0);
-    const output = await operation.run(this.#context(operation, faults, nowMs), body);
+    const context = this.#context(operation, faults, nowMs);
+    if (this.#iamPolicy !== null) requirePermissions(name, body, context, this.#store);
+    const output = await operation.run(context, body);
     if (USES.test(name)) this.#noteUse(output ?? {}, { operation: name, atMs: nowMs, requestId });
     for (const { kind, ms } of faults) if (kind === 'delay') await sleep(ms ?? DEFAULT_DELAY_MS);
     if (faults.some(({ kind }) => kind === 'lose-reply')) throw new DroppedConnection();
@@ -204,6 +212,7 @@ class SimulatedKms implements KmsService {
     return {
       place: this.#place,
       callerArn: this.#callerArn,
+      iamPolicy: this.#iamPolicy,
       nowMs,
       view,
       secret: store.secret,

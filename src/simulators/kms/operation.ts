@@ -3,16 +3,14 @@
  * of list operations.
  */
 
-import type { AccountRegion } from './arn.ts';
 import { findKey } from './find-key.ts';
 import type { WrappingKeys } from './import-token.ts';
+import type { Caller } from './key-policy.ts';
 import type { KeyRecord } from './key-record.ts';
 import type { Entry, StateView } from './key-store.ts';
 import { refuse } from './service-error.ts';
 
-export interface OperationContext {
-  readonly place: AccountRegion;
-  readonly callerArn: string;
+export interface OperationContext extends Caller {
   readonly nowMs: number;
   /** Operations read the state through this view. A planned fault may make the view return an older state. */
   readonly view: StateView;

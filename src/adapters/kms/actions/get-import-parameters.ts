@@ -1,6 +1,6 @@
 /**
  * get-import-parameters: gets a public wrapping key from KMS and the import token that belongs to it. They are valid
- * for one import into one KMS key, for 24 hours. The quota allows only one call in four seconds, so everything that
+ * for one import into one KMS key, for 24 hours. The quota allows at most one call per second, so everything that
  * could make the result useless is checked first.
  */
 

@@ -29,9 +29,9 @@ export const getKeyPolicy = readOperation(
 
 export const putKeyPolicy = keyUpdate(
   { PolicyName: policyName, Policy: required(policyText), BypassPolicyLockoutSafetyCheck: flag },
-  (key, { PolicyName, Policy, BypassPolicyLockoutSafetyCheck }, { place, callerArn }) => {
+  (key, { PolicyName, Policy, BypassPolicyLockoutSafetyCheck }, context) => {
     requireDefault(PolicyName);
-    requirePolicy(Policy, { place, callerArn, isBypassed: BypassPolicyLockoutSafetyCheck === true });
+    requirePolicy(Policy, context, BypassPolicyLockoutSafetyCheck === true);
     return { ...key, policy: Policy };
   },
 );

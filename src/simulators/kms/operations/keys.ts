@@ -65,14 +65,13 @@ export const createKey = changeOperation(
     XksKeyId: text({ min: 1, max: 128, pattern: /^[a-zA-Z0-9-_.]+$/ }),
   },
   async (context, input) => {
-    const { place, callerArn, nowMs } = context;
+    const { place, nowMs } = context;
     const spec = specOf(input.KeySpec, input.CustomerMasterKeySpec);
     const usage = usageOf(spec, input.KeyUsage);
     const origin = input.Origin ?? 'AWS_KMS';
     if (origin === 'AWS_CLOUDHSM' || origin === 'EXTERNAL_KEY_STORE' || input.CustomKeyStoreId !== undefined)
       return refuse('UnsupportedOperationException', 'Custom key stores are not simulated.');
-    if (input.Policy !== undefined)
-      requirePolicy(input.Policy, { place, callerArn, isBypassed: input.BypassPolicyLockoutSafetyCheck === true });
+    if (input.Policy !== undefined) requirePolicy(input.Policy, context, input.BypassPolicyLockoutSafetyCheck === true);
     const tags = withTags([], input.Tags ?? []);
     const isMultiRegion = input.MultiRegion === true;
     const id = isMultiRegion ? `mrk-${randomBytes(16).toString('hex')}` : randomUUID();

@@ -41,7 +41,7 @@ export const replicateKey = changeOperation(
     Tags: listOf(tag),
   },
   (context, input) => {
-    const { place, callerArn, nowMs } = context;
+    const { place, nowMs } = context;
     const primary = multiRegionKey(context, input.KeyId);
     const arn = keyArn(place, primary.id);
     if (primary.replication !== undefined)
@@ -50,9 +50,10 @@ export const replicateKey = changeOperation(
     const { ReplicaRegion: replicaRegion, Policy: policy = defaultPolicy(place), Description: text = '' } = input;
     if (partitionOf(replicaRegion).id !== partitionOf(place.region).id)
       refuse('UnsupportedOperationException', `${replicaRegion} is in another partition than ${arn}.`);
-    requirePolicy(policy, { place, callerArn, isBypassed: input.BypassPolicyLockoutSafetyCheck === true });
-    const tags = withTags([], input.Tags ?? []);
     const replicaPlace = { ...place, region: replicaRegion };
+    if (input.Policy !== undefined)
+      requirePolicy(policy, { ...context, place: replicaPlace }, input.BypassPolicyLockoutSafetyCheck === true);
+    const tags = withTags([], input.Tags ?? []);
     const exists = (): never => refuse('AlreadyExistsException', `${keyArn(replicaPlace, primary.id)} already exists.`);
     if (replicaRegion === place.region) exists();
     const replica = withMaterialsOf(primary, {

@@ -27,6 +27,12 @@ async function inventory(device: KeyDevice, query: Parameters<KeyDevice['invento
 }
 
 describe('a simulated account', () => {
+  it('has no lower quota for an operation whose quota is in the devices file', async () => {
+    const device = await openKms({ quotas: { GetParametersForImport: 1 } });
+    expect((await device.describe()).capabilities.lowerRates).toBeUndefined();
+    await device.close();
+  });
+
   it('describes itself', async () => {
     const device = await openKms({
       account: '210987654321',
@@ -41,7 +47,8 @@ describe('a simulated account', () => {
       generate: [],
       unwrap: ['rsa-oaep-sha1', 'rsa-oaep-sha256', 'rsa-aes-kwp-sha1', 'rsa-aes-kwp-sha256'],
       fingerprints: ['mac', 'public-key'],
-      rates: { CreateKey: 50, GetParametersForImport: 0.25 },
+      rates: { CreateKey: 50, GetParametersForImport: 1, GetKeyLastUsage: 5 },
+      lowerRates: { rates: { GetParametersForImport: 0.25 } },
     });
     expect(described.capabilities.rates).not.toHaveProperty('ListKeys');
     await device.close();

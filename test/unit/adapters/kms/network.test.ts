@@ -2,8 +2,11 @@
  * What the driver aws does about a network and a clock that are not as they should be. The simulated service answers on
  * a loopback port.
  */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
@@ -87,4 +90,25 @@ it('a clock that differs by a minute does not matter', async () => {
   const served = await serve(() => Date.now() + 60_000);
   expect((await preview(served))?.filter(({ level }) => level === 'block')).toEqual([]);
   await createdKey(served.device);
+});
+
+it('a profile with mfa_serial gets the advice to export its credentials', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'keyferry-aws-'));
+  cleanUps.push(() => rmSync(dir, { recursive: true }));
+  const profiles = [
+    '[profile person]\naws_access_key_id = DUMMY\naws_secret_access_key = dummy',
+    '[profile admin]\nsource_profile = person\nrole_arn = arn:aws:iam::111122223333:role/admin',
+    'mfa_serial = arn:aws:iam::111122223333:mfa/person\n',
+  ];
+  writeFileSync(join(dir, 'config'), profiles.join('\n'));
+  const endpoint = 'http://127.0.0.1:1';
+  vi.stubEnv('AWS_CONFIG_FILE', join(dir, 'config'));
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(dir, 'credentials'));
+  vi.stubEnv('AWS_ENDPOINT_URL', endpoint);
+  const settings = kmsSettings({ region: 'eu-west-1', endpoint, profile: 'admin' }, 'aws');
+  await expect(openDevice(settings, kmsContext)).rejects.toMatchObject({
+    code: 'credentials-refused',
+    message: expect.stringContaining('the profile needs an MFA code'),
+    hint: expect.stringContaining('aws configure export-credentials'),
+  });
 });

@@ -201,7 +201,7 @@ describe('request quotas', () => {
     expect(await count(kms)).toBe(20);
   });
 
-  it('allow one call of GetParametersForImport in four seconds', async () => {
+  it('allow one call of GetParametersForImport per second', async () => {
     const kms = await aKmsService({ rates: 'enforce' });
     const input = {
       KeyId: await anExternalKey(kms),
@@ -209,7 +209,7 @@ describe('request quotas', () => {
       WrappingKeySpec: 'RSA_2048',
     };
     const answers: string[] = [];
-    for (const waitMs of [0, 0, 3999, 1, 4000, 8000, 0]) {
+    for (const waitMs of [0, 0, 999, 1, 1000, 2000, 0]) {
       kms.clock.nowMs += waitMs;
       answers.push(await kms.refusal('GetParametersForImport', input));
     }
