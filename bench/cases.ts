@@ -4,6 +4,7 @@ import type { CaseOptions, CaseResult } from './case.ts';
 import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
+import { kmsQuotaCases } from './kms-quota-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
 import { meteredModule } from './metered-module.ts';
@@ -69,6 +70,7 @@ export const CASES: Readonly<Record<string, Case>> = {
       rounds: isQuick ? 1 : 3,
     }),
   'other-host': (base, { isQuick }) => otherHostCase({ ...base, keys: isQuick ? 30 : 300, rounds: 1 }),
+  'kms-quota': (base, { isQuick }) => kmsQuotaCases({ ...base, seconds: isQuick ? 12 : 360 }),
   'device-calls': (base) =>
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'device-calls-pair': (base) =>

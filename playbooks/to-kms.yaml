@@ -134,6 +134,6 @@ after-each:
     with: { key: "${{ steps.wrapper_again.key }}" }
 
 policy:
-  concurrency: 16 # KMS gives out one import token in four seconds, so more keys would only wait
+  concurrency: 16 # KMS gives out at most one import token per second, so more keys would only wait
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

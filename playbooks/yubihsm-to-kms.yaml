@@ -115,6 +115,6 @@ finally:
     with: { only-new: true }
 
 policy:
-  concurrency: 4 # the device runs one command at a time, and KMS gives out one import token in four seconds
+  concurrency: 4 # the device runs one command at a time, and KMS gives out at most one import token per second
   ramp: [1, 10, 100%]
   stop-when: failed > 10 || failed_share > 0.05

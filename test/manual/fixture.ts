@@ -36,7 +36,7 @@ export const filesIn = (reader: Reader, ending: string): string[] =>
 
 export const FINGERPRINT = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/;
 
-/** AWS gives out one import token in four seconds. The tests of the quotas wait for that, and these do not. */
+/** AWS gives out one import token per second. The tests of the quotas wait for that, and these do not. */
 export const withoutQuotas: Work = (reader) => {
   const devices = reader.read('devices.yaml');
   const quotas = `$&    quotas: ${JSON.stringify(NO_QUOTAS)}\n`;

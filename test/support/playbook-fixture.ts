@@ -159,7 +159,7 @@ export function withVaults(fixture: PlaybookFixture, adapter: string): void {
   fixture.write('devices.yaml', `devices:\n${device('source', adapter)}${device('target', 'vault')}`);
 }
 
-/** With a quota that does not make the test wait: four seconds for each set of import parameters are AWS's. */
+/** With a quota that does not make the test wait: AWS gives out one set of import parameters per second. */
 export function withAccount(fixture: PlaybookFixture, name: string, adapter: string, region = 'eu-west-1'): void {
   const account = `adapter: kms, driver: simulated, region: ${region}, state: state/account, wrapping-keys: 2`;
   fixture.write(

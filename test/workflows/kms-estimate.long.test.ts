@@ -1,6 +1,6 @@
 /**
  * Compares the plan's estimate for a migration into KMS with a run of the same number of keys under AWS's default
- * quotas. The run uses a clock that skips all waiting times, so hours take seconds.
+ * quotas. The run uses a clock that skips all waiting times, so hours take seconds. The service enforces its quotas.
  */
 import { expect, it } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
@@ -77,25 +77,33 @@ function virtualClock(startMs = Date.UTC(2026, 0, 1)): VirtualClock {
   };
 }
 
+/** The clock would run on while an intent waits for a timer or another thread, and the call would come late. */
+const AT_ONCE = { commitSpacingMs: 0, commitsBeforeThread: Number.POSITIVE_INFINITY };
+
 interface Measured {
   readonly estimate: number;
   readonly seconds: number;
   readonly warnings: readonly string[];
+  readonly notices: readonly string[];
 }
 
-async function measure(fixture: KmsFixture, edit?: (text: string) => string): Promise<Measured> {
+/** `quota` is the number of import tokens per second that the service really allows. */
+async function measure(fixture: KmsFixture, edit?: (text: string) => string, quota = 1): Promise<Measured> {
   const playbook = kmsPlaybook(fixture.route, edit);
   // The virtual clock starts now and runs ahead of the real one, so no token expires too early by the real clock.
   const clock = virtualClock(Date.now());
-  const devices = await openKmsRoute(fixture, { rates: DEFAULT_QUOTAS, service: { clock: clock.now } });
+  const service = { clock: clock.now, rates: 'enforce', quotas: { GetParametersForImport: quota } } as const;
+  const devices = await openKmsRoute(fixture, { rates: DEFAULT_QUOTAS, service });
+  const notices: string[] = [];
+  const observer = { progress: () => undefined, notice: (text: string) => void notices.push(text) };
   const plan = await planOf(devices, playbook);
   try {
     const opened = { ...devices, bound: clock.watch(devices.bound) };
     const start = clock.now();
-    const result = await runPlan(fixture, plan, { playbook, opened, clock });
+    const result = await runPlan(fixture, plan, { playbook, opened, clock, observer, tuning: AT_ONCE });
     expect(result).toMatchObject({ state: 'done', exitCode: 0, leftovers: [] });
     const { estimateSeconds: estimate, warnings } = plan.head;
-    return { estimate, warnings, seconds: (clock.now() - start) / 1000 };
+    return { estimate, warnings, notices, seconds: (clock.now() - start) / 1000 };
   } finally {
     clock.stop();
     await devices.close();
@@ -106,14 +114,14 @@ const withoutProof = (text: string): string => changed(text, 'default: re-import
 
 it('the estimate for many keys is right within a tenth, and names the quota that limits the run', async () => {
   const { count, warning } = sized(
-    { count: 150, warning: '150 keys: at least 10 minutes' },
-    { count: 1000, warning: '1,000 keys: at least 67 minutes' },
+    { count: 150, warning: '150 keys: at least 3 minutes' },
+    { count: 1000, warning: '1,000 keys: at least 17 minutes' },
   );
   const fixture = await newKmsFixture('classic-to-kms', { aes: count });
   const before = keysOn(fixture, fixture.source);
   const { estimate, seconds, warnings } = await measure(fixture, withoutProof);
-  // KMS allows one GetParametersForImport in four seconds.
-  expect(estimate).toBeGreaterThanOrEqual(count * 4);
+  // KMS allows one GetParametersForImport per second.
+  expect(estimate).toBeGreaterThanOrEqual(count);
   expect(Math.abs(seconds - estimate) / estimate).toBeLessThan(0.1);
   expect(warnings.join('\n')).toContain(`${warning}, limited by GetParametersForImport`);
   await expectInKms(fixture, before);
@@ -121,8 +129,21 @@ it('the estimate for many keys is right within a tenth, and names the quota that
 
 it('the estimate includes the time for a proof by a second import', async () => {
   const fixture = await newKmsFixture('classic-to-kms', { aes: 60 });
-  const { estimate, seconds, warnings } = await measure(fixture);
-  expect(estimate).toBeGreaterThanOrEqual(60 * 3 * 4);
+  const { estimate, seconds, warnings, notices } = await measure(fixture);
+  expect(notices.join()).not.toContain('slows down');
+  expect((60 * 3) / seconds).toBeGreaterThanOrEqual(0.9);
+  expect(estimate).toBeGreaterThanOrEqual(60 * 3);
   expect(Math.abs(seconds - estimate) / estimate).toBeLessThan(0.1);
   expect(warnings.join('\n')).toMatch(/limited by GetParametersForImport/);
+});
+
+it('under the older quota, the run slows down once, uses that quota, and no key fails', async () => {
+  const fixture = await newKmsFixture('classic-to-kms', { aes: 30 });
+  const before = keysOn(fixture, fixture.source);
+  const { seconds, notices } = await measure(fixture, undefined, 0.25);
+  expect(notices.filter((notice) => notice.includes('slows down'))).toEqual([
+    expect.stringContaining('throttles GetParametersForImport, so the run slows down from 1 to 0.25 calls per second.'),
+  ]);
+  expect((30 * 3 * 4) / seconds).toBeGreaterThanOrEqual(0.9);
+  await expectInKms(fixture, before);
 });

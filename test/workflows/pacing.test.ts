@@ -78,6 +78,41 @@ describe('the rate limiter', () => {
     expect(clock.slept).toEqual([2000]);
   });
 
+  describe('with a lower quota', () => {
+    const lowerRates = { rates: { token: 0.25 }, refusals: ['Throttled'] };
+    const account = { name: 'account', serial: 'one', capabilities: { rates: { token: 1 }, lowerRates } };
+    const description = account as unknown as DeviceDescription;
+    const failure = (name: string): KeyferryError =>
+      new KeyferryError('device-busy', 'busy', { operation: 'token', native: { name } });
+
+    it.each([
+      ['three refusals in a row', ['Throttled', 'Throttled', 'Throttled'], 4040],
+      ['refusals between calls that work', ['Throttled', 'Throttled', null, 'Throttled', 'Throttled'], 1040],
+      ['other failures', ['Internal', 'Internal', 'Internal'], 1040],
+    ])('after %s', async (_name, answers, gapMs) => {
+      const clock = aClock();
+      const limiter = new RateLimiter(clock, never);
+      for (const answer of answers) {
+        await limiter.acquire(action('token'), description);
+        if (answer !== null) limiter.noteFailure(failure(answer), description);
+        clock.advance(1040);
+      }
+      await limiter.acquire(action('token'), description);
+      await limiter.acquire(action('token'), description);
+      expect(clock.slept).toEqual([gapMs]);
+    });
+
+    it('gives a call that is waiting a turn under the lower quota', async () => {
+      const clock = aClock();
+      const limiter = new RateLimiter(clock, never);
+      await limiter.acquire(action('token'), description);
+      const waiting = [1, 2].map(() => limiter.acquire(action('token'), description));
+      for (let count = 0; count < 3; count += 1) limiter.noteFailure(failure('Throttled'), description);
+      await Promise.all(waiting);
+      expect(clock.slept).toEqual([1040, 2080, 1040, 5080]);
+    });
+  });
+
   it('does not wait for the old time if the clock is set back', async () => {
     const clock = aClock();
     const limiter = new RateLimiter(clock, never);

@@ -45,7 +45,7 @@ import { deleteCreatedObject, undo } from './undo.ts';
 export type StepRun = ReconcilingRun &
   Pick<RunBasis, 'observer'> & {
     readonly approvals: Pick<ApprovalGate, 'pass'>;
-    readonly limiter: Pick<RateLimiter, 'acquire'>;
+    readonly limiter: Pick<RateLimiter, 'acquire' | 'noteFailure'>;
   };
 
 /** Errors that mean an input has expired. The steps that produced it run again where possible. */
@@ -185,6 +185,7 @@ async function judgeFailure(
   if (!(error instanceof KeyferryError)) throw error;
   if (error.scope === 'run') throw suspensionOf(error);
   if (EXPIRED_INPUT.has(error.code) && context.renewInputs(step)) return 'step.renew';
+  if (error.scope === 'transient') slowDownAfter(run, step, error);
   const limit = error.scope === 'transient' ? attemptsOf(step) : 1;
   if (context.attemptOf(step) < limit) {
     context.scheduleRetry(step, run.clock.random());
@@ -204,6 +205,12 @@ async function judgeFailure(
   if (step.spec.effect === 'destroy' && error.code === 'key-not-found') return 'step.done';
   run.leftovers.add(step.target, `${step.target}.${step.action} (step ${step.id})`, error.message);
   return 'step.failed';
+}
+
+function slowDownAfter(run: StepRun, step: Step, error: KeyferryError): void {
+  const bound = run.targets.get(step.target);
+  const notice = bound === undefined ? null : run.limiter.noteFailure(error, bound.description);
+  if (notice !== null) run.observer.notice(notice);
 }
 
 /** Returns the steps that this step refers to, in its arguments and its condition, and that have not run. */
