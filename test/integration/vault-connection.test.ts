@@ -18,6 +18,13 @@ const accepting =
   ({ path, token }, respond) =>
     path.startsWith('sys/health') || isValid(token) ? respond() : refusal(403, 'permission denied');
 
+test('every call has the name and version of keyferry as its User-Agent', async () => {
+  const fixture = new FrontFixture();
+  expect(await fixture.keys('', { VAULT_ADDR: await fixture.serve(), ...TOKEN })).toMatchObject(LISTED);
+  const version = (await fixture.keyferry(['--version'])).stdout.trim();
+  expect([...fixture.userAgents]).toEqual([`keyferry/${version}`]);
+});
+
 describe('each token goes only to its own server', () => {
   const OTHER = 'http://127.0.0.1:1';
   test.each<[string, string, Record<string, string>, string[]]>([

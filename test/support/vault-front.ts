@@ -29,6 +29,7 @@ export class FrontFixture {
   readonly engine = new TransitEngine(null);
   /** The calls that have reached any server of this fixture. */
   readonly calls: Request[] = [];
+  readonly userAgents = new Set<string | undefined>();
 
   constructor() {
     this.engine.create('payments', {});
@@ -66,6 +67,7 @@ export class FrontFixture {
         index: incoming.headersDistinct['x-vault-index']?.[0],
       };
       this.calls.push(request);
+      this.userAgents.add(incoming.headers['user-agent']);
       const answer = front(request, () => this.engine.respond(request));
       response.writeHead(answer.status, { 'content-type': 'application/json', ...answer.headers });
       response.end(JSON.stringify(answer.body));

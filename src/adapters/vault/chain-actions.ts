@@ -17,7 +17,7 @@ import {
   required,
   type StoreAction,
 } from '../../adapter.ts';
-import { type Chain, chainFor, chainOf, nameIn, parseChain, pemOf } from './chains.ts';
+import { type Chain, chainFor, chainOf, isAcceptedIssuer, nameIn, parseChain, pemOf } from './chains.ts';
 import { type TransitKey, versionsOf } from './keys.ts';
 import type { Transit } from './transit.ts';
 
@@ -61,9 +61,13 @@ const WITHOUT = 'to move the key alone, leave out set-certificates (-i without_c
 
 /** Returns the chain for each version. `first` is the oldest version, or null if the key has not arrived yet. */
 async function arriving(open: Open, given: Given, first: TransitKey | null): Promise<{ chains: Chain[]; rest: Chain }> {
-  if (given.kind === 'vault-chains') return { chains: given.chains.map(parseChain), rest: [] };
+  if (given.kind === 'vault-chains') {
+    const whole = given.chains.map(parseChain);
+    const rest = whole.flatMap((chain) => chain.slice(1)).filter((issuer) => !isAcceptedIssuer(issuer, open.store));
+    return { chains: whole.map((chain) => chain.filter((certificate) => !rest.includes(certificate))), rest };
+  }
   const spki = first === null || given.certificates.length === 0 ? null : await open.store.publicKey(first);
-  const { chain, rest } = chainFor(given, spki);
+  const { chain, rest } = chainFor(given, spki, open.store);
   return { chains: [chain], rest };
 }
 
@@ -102,10 +106,11 @@ const setCertificates = action({
     if (refusal !== null) return [{ ...block(refusal), cause: 'lost-certificates' }];
     const pairs = first === null ? [] : pairsOf(first, planned.chains);
     const findings: Finding[] = [];
+    const rule = open.store.isOpenBao
+      ? 'OpenBao stores one chain for a key, and only issuers that are marked as a CA'
+      : 'Vault stores one chain for a key';
     if (planned.rest.length > 0)
-      findings.push(
-        note(`Vault stores one chain for a key, so these certificates stay: ${planned.rest.map(nameIn).join(', ')}`),
-      );
+      findings.push(note(`${rule}, so these certificates stay: ${planned.rest.map(nameIn).join(', ')}`));
     if (pairs.some(({ stored, wanted }) => stored.length > 0 && pemOf(stored) !== pemOf(wanted)))
       findings.push(note(`its copy on ${open.name} has another certificate chain, which keyferry does not replace`));
     if (pairs.some(({ stored }) => stored.length === 0))

@@ -53,13 +53,25 @@ export function roleOf({ raw }: X509Certificate): 'authority' | 'leaf' | 'unstat
   return match === null ? 'unstated' : match[1] === undefined ? 'leaf' : 'authority';
 }
 
+interface Server {
+  readonly isOpenBao: boolean;
+}
+
+/**
+ * Observed on Vault 2.0.1: an issuer must not say that it is a leaf. OpenBao demands that it says it is an authority,
+ * which a certificate of version 1 cannot do (sdk/helper/keysutil/policy.go, PersistCertificateChain).
+ */
+export const isAcceptedIssuer = (issuer: X509Certificate, { isOpenBao }: Server): boolean =>
+  isOpenBao ? roleOf(issuer) === 'authority' : roleOf(issuer) !== 'leaf';
+
 /**
  * Returns the chain that Vault can store, and the certificates for which it has no room. Observed on Vault 2.0.1: the
- * first certificate must have the public key and be no authority, and no later one may say that it is a leaf.
+ * first certificate must have the public key and be no authority.
  */
 export function chainFor(
   { certificates, issuers = [] }: Certificates,
   spki: Uint8Array | null,
+  server: Server,
 ): { readonly chain: Chain; readonly rest: Chain } {
   const [own = [], others = []] = [certificates, issuers].map((all) => all.map(({ der }) => new X509Certificate(der)));
   const fits = (certificate: X509Certificate): boolean =>
@@ -67,7 +79,7 @@ export function chainFor(
     (spki === null || certificate.publicKey.export({ type: 'spki', format: 'der' }).equals(spki));
   const [newest] = own.filter(fits).sort((one, other) => Date.parse(other.validFrom) - Date.parse(one.validFrom));
   if (newest === undefined) return { chain: [], rest: own };
-  const usable = others.filter((each) => roleOf(each) !== 'leaf');
+  const usable = others.filter((each) => isAcceptedIssuer(each, server));
   const chain = new Set([newest, ...(own.length === 1 ? usable : [])]);
   // The loop also visits the issuers that it adds. The issuers of older certificates stay with those.
   for (const link of chain) for (const issuer of usable) if (issuer.subject === link.issuer) chain.add(issuer);

@@ -48,7 +48,8 @@ export const httpsDriver = {
     const login = await loginOf(settings, server, context);
     const proxy = await proxyOf(Object(settings).proxy, context, server.nameOf('PROXY_ADDR'));
     const namespace = (settings.namespace ?? server.value('NAMESPACE')) || undefined;
-    const transport = transportTo({ device, url: server.url, nodes, tls, proxy });
+    const userAgent = context.version === undefined ? 'keyferry' : `keyferry/${context.version}`;
+    const transport = transportTo({ device, url: server.url, nodes, tls, proxy, userAgent });
     const api = new Api(transport, login, context, { namespace, laggingMount: mount });
     return new Transit(api, { mount, trust: 'software', sessions: MAX_CALLS });
   }),

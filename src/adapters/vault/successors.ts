@@ -14,7 +14,7 @@ import {
   STORE_CERTIFICATE,
   type StoreAction,
 } from '../../adapter.ts';
-import { type Chain, chainFor, chainOf, pemOf } from './chains.ts';
+import { type Chain, chainFor, chainOf, nameIn, pemOf } from './chains.ts';
 import { type TransitKey, TYPES_IN_WORDS, typeOf } from './keys.ts';
 import { nameOf, whyUnnamable } from './names.ts';
 import type { Transit } from './transit.ts';
@@ -48,11 +48,11 @@ async function chainIn(open: Open, path: string, like?: string): Promise<NewChai
   if (typeof found === 'string') return block(found);
   const [own, ...issuers] = [found.certificate, ...found.issuers].map(({ raw }) => ({ der: raw, label: '' }));
   const certificates: Certificates = { kind: 'certificates', certificates: own ? [own] : [], issuers };
-  const { chain } = chainFor(certificates, null);
+  const { chain, rest } = chainFor(certificates, null, open.store);
   const reason = `${open.name} stores no certificate of an authority; give the file to your applications instead`;
   return chain.length === 0
     ? { ...block(reason), cause: 'lost-certificates' }
-    : { key: found.key, chain, missingIssuer: found.missingIssuer };
+    : { key: found.key, chain, missingIssuer: found.missingIssuer ?? rest.map(nameIn)[0] };
 }
 
 const isSameLeaf = ([one]: Chain, [other]: Chain): boolean => one?.fingerprint256 === other?.fingerprint256;

@@ -24,8 +24,8 @@ export const source: KeySource<Transit> = {
     return transit.change(`keys/${temporaryName(key)}/import`, body);
   },
   wrap: (transit, key, wrappingKey, mechanism) => transit.wrap(key, wrappingKey, mechanism),
-  refusal(_transit, key) {
-    if (typeOf(key) !== undefined) return null;
+  refusal(transit, key) {
+    if (typeOf(key) !== undefined) return transit.whyNoExport;
     return isComparable(key.policy)
       ? `only Vault has keys of the type ${key.algorithm}; use the playbook vault-to-vault`
       : staysInVault(key);

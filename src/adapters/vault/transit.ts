@@ -77,11 +77,31 @@ export class Transit implements KeyStore<TransitKey> {
    * OpenBao has the counter mode, and its health report lacks the field `enterprise`.
    */
   get importedKdf(): string | null {
-    const { version, enterprise } = this.#health;
-    const since = (release: string): number =>
-      String(version).split('+')[0]?.localeCompare(release, 'en', { numeric: true }) ?? 0;
-    if (enterprise === undefined || since('1.19.0') <= 0) return 'hmac-sha256-counter';
-    return since('1.21.4') >= 0 ? 'hkdf_sha256' : null;
+    if (this.#health.enterprise === undefined || this.#since('1.19.0') <= 0) return 'hmac-sha256-counter';
+    return this.#since('1.21.4') >= 0 ? 'hkdf_sha256' : null;
+  }
+
+  /** Vault 1 lacked the field `enterprise` too, and the releases of OpenBao begin with 2.0. */
+  get isOpenBao(): boolean {
+    return this.#health.enterprise === undefined && !this.#release.startsWith('1.');
+  }
+
+  /**
+   * Returns null unless the server is too old for `byok-export` (https://github.com/hashicorp/vault/pull/20736). A
+   * server may hide its version. Its refusal of the first export then shows the problem.
+   */
+  get whyNoExport(): string | null {
+    if (!/^\d+\.\d+/.test(this.#release) || this.#since('1.14') >= 0) return null;
+    return `Vault ${this.#release} cannot export wrapped keys; upgrade it to 1.14 or later`;
+  }
+
+  get #release(): string {
+    return String(this.#health.version).split('+')[0] ?? '';
+  }
+
+  /** Negative if the server is older than `release`, and positive if it is newer. */
+  #since(release: string): number {
+    return this.#release.localeCompare(release, 'en', { numeric: true });
   }
 
   async dropCaches(): Promise<void> {

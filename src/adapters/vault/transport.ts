@@ -22,9 +22,11 @@ interface VaultEndpoint {
   readonly nodes: readonly URL[];
   readonly tls: Tls;
   readonly proxy: HttpProxy | null;
+  /** Lets the readers of an audit log tell the calls of keyferry from those of applications. */
+  readonly userAgent: string;
 }
 
-export function transportTo({ device, url: address, nodes, tls, proxy }: VaultEndpoint): Transport {
+export function transportTo({ device, url: address, nodes, tls, proxy, userAgent }: VaultEndpoint): Transport {
   const limits = { keepAlive: true, maxSockets: MAX_CALLS };
   const plainAgent = new http.Agent(limits);
   const tlsAgent = proxy?.agent({ maxSockets: MAX_CALLS, timeout: CONNECT_TIMEOUT_MS }) ?? new https.Agent(limits);
@@ -44,6 +46,7 @@ export function transportTo({ device, url: address, nodes, tls, proxy }: VaultEn
   const sendTo = (url: URL, { method, path, body, token, namespace, index }: Request): Promise<Reply | null> =>
     new Promise((resolve, reject) => {
       const headers = {
+        'user-agent': userAgent,
         'x-vault-request': 'true',
         ...(token === undefined ? {} : { 'x-vault-token': token }),
         ...(namespace === undefined ? {} : { 'x-vault-namespace': namespace }),

@@ -102,6 +102,7 @@ const wrapVersions = action({
     outputs: { data: output('artifact', 'run', 'The wrapped versions') },
     role: { kind: 'wrap', payload: 'key', wrappingKey: 'wrapping-key', wrapped: 'data' },
   },
+  preview: ({ store: { whyNoExport } }) => (whyNoExport === null ? [] : [block(whyNoExport)]),
   async perform(open, { args }) {
     const wrappingKey = await open.locate(args['wrapping-key']);
     const { policy, version: first } = await oldestToMove(open, args.key);

@@ -24,6 +24,8 @@ export interface StoreContext {
   readonly name: string;
   /** The number of calls that keyferry would like to make at the same time. */
   readonly sessions: number;
+  /** The version of keyferry, for example for a User-Agent. */
+  readonly version?: string | undefined;
   /**
    * Resolves a setting that is a secret. If the devices file lacks it, `variable` is read, which must be one of the
    * driver's `secretVariables`. keyferry removes the value from the adapter's errors.
@@ -118,6 +120,7 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
         store = await driver.open(settings.values, {
           name: settings.name,
           sessions: context.sessions,
+          version: context.version,
           secret,
           variable: (variable) => context.env?.[variable] || undefined,
           notice: (text) => void context.notice?.(text),

@@ -16,6 +16,7 @@ import type { ObjectShape } from '../../schema/shape.ts';
 import { openHome } from '../../storage/home.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
+import { packageVersion } from '../package-files.ts';
 import { driverOf } from '../project/registry.ts';
 import { DEFAULT_SESSIONS, type Needs } from './device-pool.ts';
 import { serialTagOf, tellApart } from './equal-serials.ts';
@@ -95,6 +96,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
   };
   const connect = async (settings: DeviceSettings, needs: Needs, secrets: Map<string, Secret>): Promise<KeyDevice> => {
     const context: OpenContext = {
+      version: packageVersion(),
       home: options.home,
       retryPin: options.retryPin,
       ...needs,

@@ -11,9 +11,18 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { object, optional } from '../../schema/shape.ts';
 import { STATE_SETTING } from '../state-file.ts';
 import { rehearsedFaults, VAULT_FAULTS_SHAPE, type VaultFault, withFaults } from './faults.ts';
-import { TransitEngine } from './transit-engine.ts';
+import { DEFAULT_RELEASE, TransitEngine } from './transit-engine.ts';
 
-const SETTINGS = object({ state: STATE_SETTING, faults: optional(VAULT_FAULTS_SHAPE) });
+const SETTINGS = object({
+  state: STATE_SETTING,
+  product: optional({
+    kind: 'enum',
+    values: ['vault', 'openbao'],
+    description: 'the server to simulate; default: vault',
+  }),
+  version: optional({ kind: 'string', description: `its release; default: ${DEFAULT_RELEASE.version}` }),
+  faults: optional(VAULT_FAULTS_SHAPE),
+});
 
 function fill(engine: TransitEngine, { count, type, prefix, nonextractableShare }: FillRequest): number {
   if (type === 'aes-192' || type === 'des3')
@@ -61,8 +70,9 @@ export const simulatedVault: Driver = {
   settings: SETTINGS,
   twin: TWIN,
   async open(settings, context) {
-    const { state, faults = [] } = settings.values;
-    const engine = new TransitEngine(typeof state === 'string' ? state : null);
+    const { state, product, version = DEFAULT_RELEASE.version, faults = [] } = settings.values;
+    const release = { product: product === 'openbao' ? product : 'vault', version: String(version) } as const;
+    const engine = new TransitEngine(typeof state === 'string' ? state : null, release);
     const send = withFaults(faults as readonly VaultFault[], (request) => engine.respond(request));
     const simulated = defineDriver(SETTINGS, async (_settings, storeContext) => {
       const api = new Api({ send, close: () => engine.close() }, { token: null }, storeContext);

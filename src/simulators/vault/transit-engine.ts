@@ -21,6 +21,14 @@ export interface EngineKey {
   readonly chains?: Readonly<Record<string, string>>;
 }
 
+/** The product and release that the engine plays. */
+export interface EngineRelease {
+  readonly product: 'vault' | 'openbao';
+  readonly version: string;
+}
+
+export const DEFAULT_RELEASE: EngineRelease = { product: 'vault', version: '2.0.1' };
+
 type Body = Readonly<Record<string, unknown>>;
 
 class Refusal extends Error {
@@ -89,7 +97,8 @@ function checked(type: string, material: Buffer): Buffer {
   return fits ? pkcs8Of({ privateKey }) : refuse(500, `invalid key for key type ${type}`);
 }
 
-function withChain(key: EngineKey, { certificate_chain: pem, version = key.versions.length }: Body): EngineKey {
+function withChain(key: EngineKey, body: Body, { product }: EngineRelease): EngineKey {
+  const { certificate_chain: pem, version = key.versions.length } = body;
   if (isSecret(key.type)) refuse(400, `key type ${key.type} does not support signing`);
   const chain = parseChain(String(pem));
   const [leaf = refuse(400, 'provided certificate chain did not contain any valid PEM certificate'), ...issuers] =
@@ -98,6 +107,9 @@ function withChain(key: EngineKey, { certificate_chain: pem, version = key.versi
   if (roleOf(leaf) === 'authority') fail(400, 'certificate in the first position is not a leaf certificate');
   if (issuers.some((each) => roleOf(each) === 'leaf'))
     fail(400, 'provided certificate chain contains more than one leaf certificate');
+  // OpenBao, sdk/helper/keysutil/policy.go, PersistCertificateChain. It has another text for the middle of a chain.
+  if (product === 'openbao' && issuers.some((each) => roleOf(each) !== 'authority'))
+    fail(400, 'certificate in the last element is not a valid CA certificate');
   const material = key.versions[Number(version) - 1] ?? fail(400, 'no such key version');
   // Vault's text lacks the word "not".
   if (!leaf.publicKey.equals(publicKeyOf(key, material)))
@@ -109,8 +121,10 @@ export class TransitEngine {
   readonly #file: StateFile;
   /** An empty record is a deleted key. */
   readonly #records = new Map<string, string>();
+  readonly #release: EngineRelease;
 
-  constructor(stateDir: string | null) {
+  constructor(stateDir: string | null, release = DEFAULT_RELEASE) {
+    this.#release = release;
     const apply = (value: unknown, id: string): void =>
       void (value === '' ? this.#records.delete(id) : this.#records.set(id, String(value)));
     this.#file = new StateFile({ stateDir, name: 'vault', apply });
@@ -119,11 +133,11 @@ export class TransitEngine {
   respond({ method, path, body = {} }: Request): Reply {
     this.#file.refresh();
     const [route = '', query] = path.split('?');
-    if (route === 'sys/health')
-      return {
-        status: 200,
-        body: { cluster_id: this.#once('cluster', crypto.randomUUID), version: '2.0.1', enterprise: false },
-      };
+    if (route === 'sys/health') {
+      const { product, version } = this.#release;
+      const health = { cluster_id: this.#once('cluster', crypto.randomUUID), version };
+      return { status: 200, body: product === 'openbao' ? health : { ...health, enterprise: false } };
+    }
     try {
       const data = this.#answer(method, route, { ...Object.fromEntries(new URLSearchParams(query)), ...body });
       if (data === null) return { status: 404, body: { errors: [] } };
@@ -195,7 +209,7 @@ export class TransitEngine {
         );
       case 'POST keys/set-certificate':
         return this.update(name, (key) =>
-          withChain(key ?? refuse(400, `key with provided name '${name}' not found`), body),
+          withChain(key ?? refuse(400, `key with provided name '${name}' not found`), body, this.#release),
         );
       case 'POST keys/rotate':
         return this.update(name, (old) => {
@@ -204,6 +218,8 @@ export class TransitEngine {
           return { ...key, isImported: false, versions: [...key.versions, next] };
         });
       case 'GET byok-export':
+        // This path came with Vault 1.14: https://github.com/hashicorp/vault/pull/20736
+        if (this.#release.version.localeCompare('1.14', 'en', { numeric: true }) < 0) refuse(404, 'unsupported path');
         return { keys: { [Number(version)]: this.#export(name, more ?? '', Number(version), body) } };
       default:
         return method === 'POST' ? this.#use(area ?? '', name, body) : refuse(404, 'unsupported path');
