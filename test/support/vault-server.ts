@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import { REPOSITORY } from './built-cli.ts';
+import { printedVaultPolicy } from './printed-policies.ts';
 
 /** Systems take the ports of outgoing connections from 32768 on. */
 const PORTS = [20_000, 32_000] as const;
@@ -119,11 +119,9 @@ export class VaultServer {
     return names.filter((name) => name.startsWith(prefix));
   }
 
-  /** Stores a policy of docs/2-move/vault.md for a mount, and returns its name. */
+  /** Stores a policy of the manual for a mount, and returns its name. */
   async printedPolicy(role: 'target' | 'source', mount: string): Promise<string> {
-    const page = readFileSync(join(REPOSITORY, 'docs/2-move/vault.md'), 'utf8');
-    const [target = '', source = ''] = [...page.matchAll(/```hcl\n(.*?)```/gs)].map(([, policy]) => policy);
-    const policy = { target, source }[role].replaceAll('"transit/', `"${mount}/`);
+    const policy = printedVaultPolicy(role).replaceAll('"transit/', `"${mount}/`);
     await this.call('PUT', `sys/policies/acl/${role}-${mount}`, { policy });
     return `${role}-${mount}`;
   }

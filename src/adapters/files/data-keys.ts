@@ -85,6 +85,9 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
     const isSame = again?.length === dataKey.length && timingSafeEqual(again, dataKey);
     again?.fill(0);
     if (!isSame) throw new KeyferryError('verification-failed', `the result for ${path} is not the same data key`);
+    // The cut-over makes this call while the applications are stopped, and the call needs a right of its own.
+    if (isOfService && (await to.device.readsDataKey?.(newKey, bytes)) !== true)
+      throw new KeyferryError('verification-failed', `${keyInWords(to, newKey)} does not read the result for ${path}`);
     const wrappingBits = newKey.locator.type === 'rsa' ? 8 * bytes.length : 0;
     const data = { ...old, mechanism: algorithm, bytes, iv, wrappingBits, aad };
     const isAuthenticated =
