@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { getDeviceInfo } from '../../src/adapters/yubihsm/commands/device.ts';
 import { passwordLogin, staticKeysFromPassword } from '../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../src/adapters/yubihsm/session/open-session.ts';
@@ -14,6 +14,7 @@ import { Secret } from '../../src/keys/secret.ts';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { openSimulatedYubiHsm, SimulatedConnector } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
+import { imitateFipsMode } from '../support/fips-mode.ts';
 import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
 import { putAuthenticationKey } from '../support/yubihsm-commands.ts';
 
@@ -132,6 +133,67 @@ test('a changed secret in a key file is open again, and only 16 bits about it ar
   store('9876');
   const { items } = await check(fixture, 5, ...LEAVING);
   expect(items.map(({ label, mayGo }) => `${label} ${mayGo}`)).toEqual(['old true', 'pin false']);
+});
+
+describe('the seals of guessable secrets', () => {
+  /** Version 0.3.1 writes these lines for the first content of the key file below. Their tags come from scrypt. */
+  const STORED = `{"format":1,"salt":"12c83acac6a3b4d7e7cf2a0e723bda35","total":2}
+{"row":"IZPk_erkxiyfMpd2","object":"w4DSBSLqbnBwY1cm","method":"mac","tag":"732a"}
+{"row":"iZRXWplYtW5u4zQ6","object":"cOzgt4CVAnMZQ5rw","method":"content","tag":"b042"}
+`;
+
+  async function withStoredSeals() {
+    const fixture = new MigrationFixture(`  source: { adapter: keystore, driver: file, path: keys.jwk }\n${TARGET}`);
+    const store = (byte: number, pin: string): void => {
+      const key = { kty: 'oct', kid: 'mac', alg: 'HS256', k: Buffer.alloc(32, byte).toString('base64url') };
+      fixture.write('keys.jwk', JSON.stringify({ keys: [key], pin }));
+    };
+    const decide = (pinReason: string): void =>
+      fixture.write('leave.csv', `label,by,reason\nmac,Anna Berg,only for tests\npin,Anna Berg,${pinReason}\n`);
+    store(1, '1234');
+    decide('only for tests');
+    await check(fixture, 0, ...LEAVING);
+    const [path = ''] = ledgerFiles(fixture, 'decisions');
+    const lines = (): unknown[] =>
+      readFileSync(path, 'utf8')
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line));
+    const fresh = lines();
+    writeFileSync(path, STORED);
+    return { fixture, store, decide, lines, fresh };
+  }
+
+  test('come from PBKDF2, and stored seals from scrypt still work beside them', async () => {
+    const { fixture, store, decide, lines, fresh } = await withStoredSeals();
+    expect(fresh).toMatchObject([
+      { format: 1 },
+      { method: 'mac', kdf: 'pbkdf2' },
+      { method: 'content', kdf: 'pbkdf2' },
+    ]);
+    await check(fixture, 0, ...LEAVING);
+    expect(lines()).toMatchObject([{ format: 1 }, { tag: '732a' }, { tag: 'b042' }]);
+    decide('for other tests');
+    await check(fixture, 0, ...LEAVING);
+    await check(fixture, 0, ...LEAVING);
+    expect(lines()).toMatchObject([{ format: 1 }, { tag: '732a' }, { tag: 'b042' }, { kdf: 'pbkdf2', tag: '9a22' }]);
+    store(2, '9876');
+    for (const reason of ['only for tests', 'for other tests']) {
+      decide(reason);
+      expect((await check(fixture, 5, ...LEAVING)).items).toMatchObject([{ changed: true }, { changed: true }]);
+    }
+  });
+
+  test('need a new reason in FIPS mode, if they come from scrypt', async () => {
+    const { fixture } = await withStoredSeals();
+    imitateFipsMode();
+    expect(await check(fixture, 2, ...LEAVING)).toMatchObject({
+      error: { code: 'platform-unsupported', hint: expect.stringContaining('write a new reason') },
+    });
+    fixture.write('leave.csv', 'label,by,reason\nmac,Anna Berg,still for tests\npin,Anna Berg,still for tests\n');
+    await check(fixture, 0, ...LEAVING);
+    await check(fixture, 0, ...LEAVING);
+  });
 });
 
 /** A YubiHSM with a key in domain 2, and an authentication key for each mask of domains, whose id is that mask. */

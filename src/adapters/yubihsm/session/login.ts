@@ -2,8 +2,9 @@
  * The two ways to log in to the device: with the two keys of a symmetric authentication key, which usually come from a
  * password, or with a P-256 private key whose public key the device holds (firmware 2.3).
  */
-import { type KeyObject, pbkdf2 } from 'node:crypto';
+import { getFips, type KeyObject, pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
 
 export interface SymmetricLogin {
@@ -60,8 +61,22 @@ export interface StaticKeys {
   readonly mac: Uint8Array;
 }
 
+/** OpenSSL in FIPS mode may refuse so short a salt (https://github.com/Yubico/yubihsm-shell/issues/537). */
+async function deriveFrom(password: string): Promise<Buffer> {
+  try {
+    return await promisify(pbkdf2)(password, SALT, ITERATIONS, 2 * STATIC_KEY_BYTES, 'sha256');
+  } catch (cause) {
+    if (getFips() === 0) throw cause;
+    throw new KeyferryError(
+      'platform-unsupported',
+      'Node.js is in FIPS mode, and refuses to derive the login keys of a YubiHSM from a password. No login was tried.',
+      { hint: 'Log in with the setting private-key, or use a Node.js without FIPS mode.', cause },
+    );
+  }
+}
+
 export async function staticKeysFromPassword(password: string): Promise<StaticKeys> {
-  const derived = await promisify(pbkdf2)(password, SALT, ITERATIONS, 2 * STATIC_KEY_BYTES, 'sha256');
+  const derived = await deriveFrom(password);
   const keys = {
     enc: new Uint8Array(derived.subarray(0, STATIC_KEY_BYTES)),
     mac: new Uint8Array(derived.subarray(STATIC_KEY_BYTES)),
