@@ -8,9 +8,10 @@ import { dirname, join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { archiveFiles, tryArchive } from './release/archive.ts';
 import { billOfMaterials } from './release/bill-of-materials.ts';
+import { hostNeeds } from './release/host-needs.ts';
 import { buildFleetPackage, buildPackage, copyCommit, currentCommit } from './release/packages.ts';
 import { Refusal } from './release/programs.ts';
-import { inspectRuntime } from './release/runtime.ts';
+import { inspectRuntime, runtimeWarnings } from './release/runtime.ts';
 import { sha256, sumsOf, writeTarball } from './release/tarball.ts';
 
 interface Options {
@@ -29,6 +30,7 @@ async function buildRelease(options: Options, work: string): Promise<Map<string,
   const license = options.runtimeLicense === undefined ? undefined : typedPath(options.runtimeLicense);
   const runtime = inspectRuntime(typedPath(options.runtime), license);
   say(`Building the commit ${commit.id} with Node.js ${runtime.version} from ${runtime.path}`);
+  for (const warning of runtimeWarnings(runtime, new Date())) say(`Warning: ${warning}`);
   const source = copyCommit(commit, work);
   const built = await buildPackage(source, commit);
   const name = `keyferry-${built.version}-${runtime.platform}`;
@@ -40,7 +42,12 @@ async function buildRelease(options: Options, work: string): Promise<Map<string,
   const archive = await writeTarball(name, files, commit.time);
   tryArchive(name, archive, work);
   release.set(`${name}.tar.gz`, archive);
-  release.set(`${name}.cdx.json`, billOfMaterials({ built, commit, runtime, source, files, digest: sha256(archive) }));
+  const needs = hostNeeds(runtime, files);
+  for (const [library, version] of Object.entries(needs)) say(`The archive needs ${library} ${version} or later`);
+  release.set(
+    `${name}.cdx.json`,
+    billOfMaterials({ built, commit, runtime, source, files, needs, digest: sha256(archive) }),
+  );
 
   if (options.fleet) {
     say('Building the package of the fleet');

@@ -1,5 +1,7 @@
 /** Lists the contents of an archive in CycloneDX 1.6: https://cyclonedx.org/docs/1.6/json/ */
+
 import { CONTENTS } from './archive.ts';
+import type { HostNeeds } from './host-needs.ts';
 import { type Library, librariesIn, readLock } from './libraries.ts';
 import { type BuiltPackage, type Commit, jsonText } from './packages.ts';
 import type { Runtime } from './runtime.ts';
@@ -9,6 +11,7 @@ interface Archive {
   readonly built: BuiltPackage;
   readonly commit: Commit;
   readonly runtime: Runtime;
+  readonly needs: HostNeeds;
   readonly source: string;
   readonly files: Files;
   /** The SHA-256 of the archive. */
@@ -45,13 +48,14 @@ function dependenciesOf(folder: string, wanted: Partial<Library>, libraries: rea
   });
 }
 
-export function billOfMaterials({ built, commit, runtime, source, files, digest }: Archive): string {
+export function billOfMaterials({ built, commit, runtime, source, files, needs, digest }: Archive): string {
   const libraries = librariesIn(files, source);
   const properties = {
     commit: commit.id,
     code: built.code,
     contents: sha256(files.get(CONTENTS)?.content ?? ''),
     platform: runtime.platform,
+    ...needs,
   };
   const keyferry = {
     type: 'application',

@@ -127,6 +127,7 @@ test('the CycloneDX list is valid, and names the archive, its runtime, and each 
     dependencies: { dependsOn: string[] }[];
   };
   const [node, ...libraries] = components;
+  expect(/"keyferry:glibc",\s+"value": "2\.\d+"/.test(text)).toBe(process.platform === 'linux');
   expect(metadata.component.hashes[0].content).toBe(run(release, `sha256sum ${NAME}.tar.gz`).slice(0, 64));
   expect(node.hashes[0].content).toBe(readJson(installed, 'build.json').runtime.sha256);
 

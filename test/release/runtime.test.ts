@@ -2,7 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { inspectRuntime } from '../../scripts/release/runtime.ts';
+import { hostNeeds } from '../../scripts/release/host-needs.ts';
+import { inspectRuntime, runtimeWarnings } from '../../scripts/release/runtime.ts';
 
 const PLAIN = [
   'linux-vdso.so.1',
@@ -51,4 +52,31 @@ test('a runtime needs its own licence', () => {
     expect(() => inspectRuntime(runtime({}, license))).toThrow('--runtime-license');
   const named = join(runtime({}), '../../LICENSE');
   expect(inspectRuntime(runtime({}, null), named).license).toContain('Node.js');
+});
+
+test.each([
+  ['20.20.2', '2026-04-30', []],
+  ['20.20.2', '2026-05-01', [expect.stringContaining('no security updates since 2026-04-30')]],
+  ['24.1.0', '2027-01-01', []],
+  ['99.0.0', '2027-01-01', [expect.stringContaining('does not know Node.js 99')]],
+])('Node.js %s is accepted on %s, with a warning unless it is supported', (version, day, warnings) => {
+  expect(runtimeWarnings(inspectRuntime(runtime({ version })), new Date(day))).toEqual(warnings);
+});
+
+test('Node.js 26 is accepted with libatomic, which the builder and the hosts learn of', () => {
+  const inspected = inspectRuntime(runtime({ version: '26.1.0', libraries: [...PLAIN, '/lib64/libatomic.so.1'] }));
+  expect(runtimeWarnings(inspected, new Date('2027-01-01'))).toEqual([expect.stringContaining('needs libatomic')]);
+  expect(hostNeeds(inspected, new Map())).toEqual({ libatomic: '1' });
+});
+
+test('a host needs the newest symbol versions of the binaries that keyferry loads', () => {
+  const binary = (...names: string[]): Uint8Array => Buffer.from(`\0${names.join('\0')}\0`);
+  const node = { content: binary('GLIBC_2.9', 'GLIBC_2.28', 'GLIBC_2.3.4', 'GLIBCXX_3.4.21'), needsLibatomic: false };
+  const files = new Map([
+    ['node_modules/@koromix/koffi-linux-x64/koffi.node', { content: binary('GLIBC_2.25', 'GLIBCXX_3.4.22') }],
+    ['node_modules/@photostructure/sqlite/a.node', { content: binary('GLIBC_2.29', 'GLIBCXX_3.4.26') }],
+    ['docs/page.md', { content: binary('GLIBC_2.40') }],
+  ]);
+  expect(hostNeeds({ ...node, hasSqlite: false }, files)).toEqual({ glibc: '2.29', glibcxx: '3.4.26' });
+  expect(hostNeeds({ ...node, hasSqlite: true }, files)).toEqual({ glibc: '2.28', glibcxx: '3.4.22' });
 });
