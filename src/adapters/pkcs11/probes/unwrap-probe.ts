@@ -54,7 +54,7 @@ function refusalOf(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<string
 
 async function temporaryKey(kind: Kind): Promise<{ bytes: Buffer; payload: WrappedPayload; template: Template }> {
   const templateOf = (cko: number, ckk: number, use: number): Template => ({
-    required: [...sessionKeyTemplate(cko, ckk), boolAttribute(use, true)],
+    required: [...sessionKeyTemplate(cko, ckk, { PRIVATE: true, SENSITIVE: true }), boolAttribute(use, true)],
     optional: [],
   });
   if (kind === 'aes') {

@@ -37,6 +37,13 @@ describe('expect-refusal', () => {
     await device.close();
   });
 
+  it('works on a device that takes only private and sensitive keys', async () => {
+    const { device } = await openStubbed({ personality: { needsProtectedSecrets: true } });
+    const key = await makeKey(device, { attributes: wrapOnly });
+    expect((await device.perform(call(key, 'unwrap'))).outputs).toEqual({ code: 'CKR_KEY_FUNCTION_NOT_PERMITTED' });
+    await device.close();
+  });
+
   it('does not accept other refusals as proof', async () => {
     const { device } = await openStubbed({
       stub: () => ({ C_WrapKey: () => Promise.reject(new CryptokiError('C_WrapKey', CKR.KEY_SIZE_RANGE)) }),

@@ -2,7 +2,7 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
-import { CKA, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { wrapBlocks } from '../../../../src/adapters/pkcs11/probes/key-wrap-format.ts';
 import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
@@ -67,6 +67,21 @@ describe('session keys with a known value', () => {
     if (challenge === null) throw new Error('no challenge');
     expect(await device.answer({ key, kind: 'wrap', challenge, data: SALT })).toBe(true);
     expect(await device.answer({ key: other, kind: 'wrap', challenge, data: SALT })).toBe(false);
+  });
+
+  it('test how data keys can be unwrapped on a device that takes only sensitive and private keys', async () => {
+    const { device } = await openStubbed({
+      personality: { needsProtectedSecrets: true },
+      // Without the trial, the flags would decide.
+      stub: (real) => ({
+        C_GetMechanismInfo: (slot, type) => ({
+          ...real.C_GetMechanismInfo(slot, type),
+          ...(type === CKM.AES_CBC_PAD && { flags: 0 }),
+        }),
+      }),
+    });
+    const args = { key: await makeKey(device, WRAP_ONLY), mechanism: 'aes-cbc', direction: 'unwrap' };
+    expect((await device.perform({ action: 'check-rewrap', args })).outputs).toEqual({ possible: true, reason: '' });
   });
 
   it('are not needed if the device can compute the digest of a key', async () => {

@@ -77,7 +77,11 @@ async function isAble(token: Token, direction: Direction, name: string, type: nu
   return (flags & (direction === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP)) !== 0;
 }
 
-const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES);
+/** A Luna Cloud HSM takes only secret keys that are private and sensitive. */
+const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, {
+  PRIVATE: true,
+  SENSITIVE: true,
+});
 
 /**
  * A throw-away key wraps or unwraps a data key whose value is known, and the result is compared. Returns null if the

@@ -18,17 +18,15 @@ import { pkcs11Action, type Token } from '../../token.ts';
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */
 const BY_PERMISSION: ReadonlySet<number> = new Set([CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.ACTION_PROHIBITED]);
 
-const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO_OF.secret, CKK.AES);
+const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO_OF.secret, CKK.AES, {
+  PRIVATE: true,
+  SENSITIVE: true,
+});
 
 /** Creates a session key that may be wrapped, runs `attempt` with it, and destroys it. */
 async function withThrowAwayKey<T>(token: Token, session: Handle, attempt: (key: Handle) => Promise<T>): Promise<T> {
   const { module } = token;
-  const template = [
-    ...SESSION_KEY,
-    ulongAttribute(CKA.VALUE_LEN, 32),
-    boolAttribute(CKA_OF.extractable, true),
-    boolAttribute(CKA_OF.sensitive, true),
-  ];
+  const template = [...SESSION_KEY, ulongAttribute(CKA.VALUE_LEN, 32), boolAttribute(CKA_OF.extractable, true)];
   const temporaryKey = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template);
   try {
     return await attempt(temporaryKey);
