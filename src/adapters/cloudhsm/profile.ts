@@ -14,6 +14,10 @@ export const CLOUDHSM_CKM = {
   AES_GCM: 0x80001087,
 } as const;
 
+/** The module and cloudhsm-cli each have their own configuration. */
+export const SECOND_HSM_ADVICE =
+  'add a second HSM, or run both configure-pkcs11 and configure-cli with --disable-key-availability-check';
+
 export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   adapter: 'cloudhsm',
   wrap: {
@@ -40,6 +44,8 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   lacksIdleUses: true,
   // User guide, `pkcs11-mechanisms`.
   lacksRecovery: true,
+  // User guide: `modify-attr` forbids it, although the tables for new keys list it. The sample ecdh.c omits it.
+  lacksPublicDerive: true,
   // The user guide does not say which flags and which serial number the token has.
   needsLogin: true,
   mayShareSerials: true,
@@ -47,6 +53,10 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
     'this crypto user, which sees only the keys that it owns or that are shared with it. Check with every crypto user that owns keys',
   // User guide, `compliance-dep-notif`.
   hasFipsMode: true,
+  // User guide, `pkcs11-mechanisms`.
+  limitsPairsInFipsMode: true,
+  // User guide, `working-client-sync`. The module writes this cause only into its log, and its code is not documented.
+  keyFailureAdvice: `a cluster with only one HSM can fail like this, so ${SECOND_HSM_ADVICE}`,
   // User guide: `ki-all` names this limit, and `pkcs11-key-types` allows 800 bytes.
   certainHmacBytes: 64,
   // User guide, `pkcs11-certificate-storage-configuration` and `pkcs11-certificate-storage-attributes`.

@@ -47,6 +47,8 @@ export interface Pkcs11Profile {
   readonly lacksIdleUses?: true;
   /** True if the module has neither C_SignRecover nor C_VerifyRecover, so that their attributes permit nothing. */
   readonly lacksRecovery?: true;
+  /** True if the templates of public keys must not have CKA_DERIVE. ECDH uses only the private key. */
+  readonly lacksPublicDerive?: true;
   /** True if the device needs a login, whatever the flags of its token say. */
   readonly needsLogin?: true;
   /** True if different tokens of the module may show the same serial number. Their slots then tell them apart. */
@@ -55,6 +57,10 @@ export interface Pkcs11Profile {
   readonly scope?: string;
   /** True if the device may be in a mode in which triple DES only decrypts. It is tested when it is opened. */
   readonly hasFipsMode?: true;
+  /** True if that mode also forbids decryption with the padding of PKCS#1 v1.5, and ECDH without a KDF. */
+  readonly limitsPairsInFipsMode?: true;
+  /** A known cause and its remedy, for errors in which the module creates or uses a key and fails without a reason. */
+  readonly keyFailureAdvice?: string;
   /** HMAC keys up to this length are known to work. Longer ones are tested. Absent: all lengths work. */
   readonly certainHmacBytes?: number;
   /** Says in the plan how the device gets a storage for certificates, which then takes no session objects. */

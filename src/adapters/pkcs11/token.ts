@@ -384,7 +384,8 @@ export class Token {
   guard<T>(effect: CallContext['effect'], operation: string | (() => string), work: () => Promise<T> | T): Promise<T> {
     const translate = (error: unknown): never => {
       const words = typeof operation === 'string' ? operation : operation();
-      throw asKeyferryError(error, { device: this.name, operation: words, effect });
+      const { keyFailureAdvice } = this.profile;
+      throw asKeyferryError(error, { device: this.name, operation: words, effect, keyFailureAdvice });
     };
     try {
       const result = work();

@@ -67,7 +67,7 @@ const MECHANISMS: readonly MechanismRow[] = [
 
 /**
  * User guide, `compliance-dep-notif`: in FIPS mode, triple DES only decrypts, and RSA with the padding of PKCS#1 v1.5
- * only signs. The guide names no return value.
+ * only signs. The guide names no return value. ECDH without a KDF is refused too, as in every simulated module.
  */
 const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.flatMap((row) => {
   if (row.type === CKM.DES3_KEY_GEN) return [];
@@ -150,6 +150,8 @@ export function cloudhsmPersonality(
     mechanisms: options.isFips === true ? FIPS_MECHANISMS : MECHANISMS,
     defaults: DEFAULTS,
     lackingAttributes: LACKING_ATTRIBUTES,
+    // User guide, `modify-attr`. The tables for new keys list the attribute, but the stricter page counts here.
+    refusesPublicDerive: true,
     maxLabelBytes: CLOUDHSM_PROFILE.maxLabelBytes,
     // Certificate storage is off in a new client configuration.
     createClasses: [CKO.PUBLIC_KEY, CKO.PRIVATE_KEY, CKO.SECRET_KEY, ...(storesCertificates ? [CKO.CERTIFICATE] : [])],

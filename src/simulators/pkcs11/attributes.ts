@@ -162,6 +162,7 @@ export const FLAG = {
   SIGN: flagOf(CKA.SIGN),
   WRAP: flagOf(CKA.WRAP),
   UNWRAP: flagOf(CKA.UNWRAP),
+  DERIVE: flagOf(CKA.DERIVE),
 } as const;
 
 /** Attribute values are encoded as in the module: CK_BBOOL as one byte, CK_ULONG as 8 bytes, little-endian. */

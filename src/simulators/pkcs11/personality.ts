@@ -161,6 +161,8 @@ export interface Personality {
    */
   readonly unknownAttributes: readonly number[];
   readonly lackingAttributes?: readonly LackingRow[];
+  /** True if the template of a public key fails with CKR_TEMPLATE_INCONSISTENT when it switches on CKA_DERIVE. */
+  readonly refusesPublicDerive?: boolean;
   /** A template with a longer label fails with CKR_ATTRIBUTE_VALUE_INVALID. Absent: no limit. */
   readonly maxLabelBytes?: number;
   /** The default for all mechanisms. A row of `mechanisms` can override it. */

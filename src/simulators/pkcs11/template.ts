@@ -167,6 +167,8 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
   const isProtected = (flags & FLAG.SENSITIVE) !== 0 && (flags & FLAG.PRIVATE) !== 0;
   if (context.personality.needsProtectedSecrets === true && cls === CKO.SECRET_KEY && !isProtected)
     refuse(CKR.TEMPLATE_INCONSISTENT);
+  if (context.personality.refusesPublicDerive === true && cls === CKO.PUBLIC_KEY && (flags & FLAG.DERIVE) !== 0)
+    refuse(CKR.TEMPLATE_INCONSISTENT);
   const isExportable = (flags & FLAG.TOKEN) !== 0 && (flags & FLAG.EXTRACTABLE) !== 0;
   if (context.personality.generatesNoExportableKeys === true && context.way === 'generate' && isExportable)
     refuse(CKR.TEMPLATE_INCONSISTENT);

@@ -201,3 +201,6 @@ export interface KeyAttestation {
    */
   attest(key: KeyRef, handle: number, node: number | null): Promise<CheckedAttestation>;
 }
+
+/** True if the key availability check has refused the command (user guide, `working-client-sync`). */
+export const lacksSecondHsm = ({ message }: ToolRefusal): boolean => message.includes('available on at least 2 HSMs');

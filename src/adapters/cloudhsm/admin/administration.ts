@@ -3,16 +3,19 @@
  * tool's messages into errors for operators. After a refused change it looks at the cluster again, because the other
  * HSMs keep a change that one HSM refused.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../../device/kit/action.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { inWords, type KeyRef, labelText } from '../../../keys/key-record.ts';
 import type { Secret } from '../../../keys/secret.ts';
+import { SECOND_HSM_ADVICE } from '../profile.ts';
 import {
   type AdminTool,
   isFields,
   type KeyAttestation,
+  lacksSecondHsm,
   readKeys,
   readUsers,
   sameUser,
@@ -297,7 +300,9 @@ export class Administration {
   #explained(error: unknown, what: string, outcome: 'not-applied' | 'unknown'): unknown {
     const changed = outcome === 'unknown' ? ' The cluster may have changed.' : '';
     if (error instanceof ToolRefusal) {
-      const hint = HINTS[error.message];
+      const hint = lacksSecondHsm(error)
+        ? `Check the cluster. If it has one HSM, ${SECOND_HSM_ADVICE}.`
+        : HINTS[error.message];
       return this.fail('device-refused', `could not ${what}: cloudhsm-cli says: ${error.message}.${changed}`, {
         outcome,
         cause: error,

@@ -4,11 +4,13 @@
  * password, it fails and changes nothing.
  */
 import { spawn } from 'node:child_process';
+import { asQuotaWait } from '../../../device/quota-waits.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { RefusedPins } from '../../../storage/refused-pins.ts';
 import {
   type AdminTool,
+  lacksSecondHsm,
   readUsers,
   sameUser,
   ToolFailure,
@@ -19,6 +21,8 @@ import {
 } from './admin-tool.ts';
 
 export interface NativeToolOptions {
+  /** Name in the devices file. */
+  readonly device: string;
   /** Absolute path of the program. */
   readonly path: string;
   readonly timeoutMs: number;
@@ -28,11 +32,35 @@ export interface NativeToolOptions {
 const LONGEST_ANSWER = 64 * 1024 * 1024;
 const SHOWN_CHARACTERS = 400;
 
+/** A command waits behind at most this many commands that get no answer. Each of them can take the whole timeout. */
+const MAX_UNANSWERED_AHEAD = 2;
+
+/**
+ * Runs one command at a time, because each command logs in, and parallel logins slow an hsm2m.medium down (user guide,
+ * `ki-hsm2m-medium`). The time in the queue counts neither for the timeout of the command nor for that of its step.
+ */
 export function nativeTool(options: NativeToolOptions): AdminTool {
+  let queue: Promise<unknown> = Promise.resolve();
+  let unanswered = 0;
+  const runAfter = async (earlier: Promise<unknown>, args: readonly string[], call: ToolOptions): Promise<unknown> => {
+    const unansweredBefore = unanswered;
+    await asQuotaWait(options.device, earlier);
+    if (unanswered - unansweredBefore >= MAX_UNANSWERED_AHEAD)
+      throw new ToolFailure('it was not started, because earlier commands got no answer', false);
+    const result = await runProcess(options, args, call).catch((error: unknown) => {
+      unanswered += 1;
+      throw error;
+    });
+    return readAnswer(result, call);
+  };
   return {
-    run: async (args, call) => {
-      const result = await runProcess(options, args, call);
-      return readAnswer(result, call);
+    run(args, call) {
+      const answer = runAfter(queue, args, call);
+      queue = answer.then(
+        () => undefined,
+        () => undefined,
+      );
+      return answer;
     },
   };
 }
@@ -169,8 +197,8 @@ const UNANSWERED_TRIES = 4;
  * passwords lock the user. So this function first checks that the user is not locked, and then runs one harmless
  * command. If the tool refuses it, no process with this state directory tries the password again, until the secret
  * changes or the operator gives --retry-pin. The tool does not say whether the password was the reason, so every
- * refusal counts. Rejects with `login-refused`, `login-remembered`, `login-risky` or `pin-locked`, or with a
- * ToolFailure or ToolRefusal.
+ * refusal counts, except that of the key availability check. Rejects with `login-refused`, `login-remembered`,
+ * `login-risky` or `pin-locked`, or with a ToolFailure or ToolRefusal.
  */
 export async function tryLogin(options: ToolLoginOptions): Promise<void> {
   const { tool, device, serial, pin, role } = options;
@@ -195,8 +223,11 @@ export async function tryLogin(options: ToolLoginOptions): Promise<void> {
     await tool.run(TRIAL, { login: { role, pin } });
   } catch (error) {
     if (!(error instanceof ToolRefusal)) throw error;
-    await memory.remember(name, pin, device, 'refused');
-    throw fail('login-refused', `the first command as ${who} was refused: ${error.message}.`);
+    // Only a user who has logged in gets an answer about a key.
+    if (!lacksSecondHsm(error)) {
+      await memory.remember(name, pin, device, 'refused');
+      throw fail('login-refused', `the first command as ${who} was refused: ${error.message}.`);
+    }
   }
   await memory.forget(name, pin);
 }

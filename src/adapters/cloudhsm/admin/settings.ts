@@ -76,7 +76,7 @@ export async function withNativeAdministration({ device, settings, context }: Op
         check.state !== 'wrong'
           ? new Administration({
               ...(await administrationOptions({ device, settings, context })),
-              tool: onCluster(nativeTool({ path: tool, timeoutMs }), id),
+              tool: onCluster(nativeTool({ device: name, path: tool, timeoutMs }), id),
               sessionCommand: `${tool} interactive${id === undefined ? '' : ` --cluster-id ${id}`}`,
               pins: { 'crypto-user': await context.secret('pin'), admin: await adminPin(settings, context) },
               settle: CLOUDHSM_PROFILE.settle,

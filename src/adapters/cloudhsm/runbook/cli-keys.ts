@@ -60,7 +60,9 @@ const isDefault = (name: AttributeName, keyClass: RunbookKey['class']): boolean 
 /** Returns the id and the attributes that differ from the defaults, for example ` --attributes id=0x0a wrap=true`. */
 function attributesOf(key: RunbookKey, flag = 'attributes'): string {
   const { id, class: keyClass, attributes } = key;
-  const omitted: readonly AttributeName[] = [...NOT_SETTABLE, ...idleUses(key)];
+  const omitted: AttributeName[] = [...NOT_SETTABLE, ...idleUses(key)];
+  // See `lacksPublicDerive` in the profile.
+  if (keyClass === 'public') omitted.push('derive');
   const named = Object.entries(attributes ?? {}) as readonly [AttributeName, boolean][];
   const values = named
     .filter(([name, value]) => !omitted.includes(name) && value !== isDefault(name, keyClass))

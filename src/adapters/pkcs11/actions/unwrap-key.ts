@@ -24,7 +24,7 @@ import { mechanismOn } from '../operations/fallbacks.ts';
 import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import { lacksCurve, missingCurve, missingEc } from '../probes/curve-probe.ts';
-import { lengthFindings, tripleDesFindings } from '../probes/key-limits.ts';
+import { fipsFindings, lengthFindings } from '../probes/key-limits.ts';
 import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
@@ -176,7 +176,7 @@ export const unwrapKey = pkcs11Creation({
             ],
       );
       const uses = calls.map(({ like }) =>
-        like?.record === undefined ? [] : tripleDesFindings(token, like.record, like.locator.fingerprint),
+        like?.record === undefined ? [] : fipsFindings(token, like.record, like.locator.fingerprint),
       );
       return all.map((findings, index) =>
         findings.length > 0

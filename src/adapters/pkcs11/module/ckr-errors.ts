@@ -177,7 +177,16 @@ export interface CallContext {
    * checking: the call reads the device after a change that was applied.
    */
   readonly effect: 'reading' | 'changing' | 'checking';
+  /** See `Pkcs11Profile.keyFailureAdvice`. */
+  readonly keyFailureAdvice?: string | undefined;
 }
+
+/** The calls that create or use a key. */
+const KEY_CALLS = /^C_(GenerateKey|CreateObject|WrapKey|UnwrapKey|DeriveKey|DigestKey|Encrypt|Decrypt|Sign)/;
+
+/** Returns a clause for the message. It is no hint, because the engine replaces the hint of a reconciled call. */
+export const adviceFor = (error: CryptokiError, keyFailureAdvice: string | undefined): string =>
+  keyFailureAdvice !== undefined && KEY_CALLS.test(error.call) && isUnexplained(error) ? `; ${keyFailureAdvice}` : '';
 
 /** Turns an error of a module into the error that operators see. Any other error is a bug and is returned unchanged. */
 export function asKeyferryError(error: unknown, context: CallContext): unknown {
@@ -196,9 +205,10 @@ export function asKeyferryError(error: unknown, context: CallContext): unknown {
     error.call === 'C_UnwrapKey' && isUnexplained(error)
       ? '; some devices fail like this if the wrapped key is damaged or belongs to another key'
       : '';
+  const advice = adviceFor(error, context.keyFailureAdvice);
   return new KeyferryError(
     code,
-    `${context.device}: could not ${context.operation}: ${meaning.words}${guess} (${error.call}: ${name}).${changed}`,
+    `${context.device}: could not ${context.operation}: ${meaning.words}${guess}${advice} (${error.call}: ${name}).${changed}`,
     {
       outcome,
       device: context.device,

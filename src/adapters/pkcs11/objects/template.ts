@@ -91,6 +91,7 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
   for (const name of Object.keys(options.attributes) as AttributeName[]) {
     const value = options.attributes[name];
     if (value === undefined) continue;
+    if (name === 'derive' && options.class === 'public' && token.profile.lacksPublicDerive === true) continue;
     if (idleNames.includes(name) && (!value || token.profile.lacksIdleUses === true)) {
       idle.push(boolAttribute(CKA_OF[name], false));
       continue;

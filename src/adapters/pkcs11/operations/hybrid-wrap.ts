@@ -12,7 +12,14 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
 import { HIDDEN } from '../../../keys/restrictions.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
-import { asKeyferryError, hadNoEffect, isGone, isUndecryptable, isUnexplained } from '../module/ckr-errors.ts';
+import {
+  adviceFor,
+  asKeyferryError,
+  hadNoEffect,
+  isGone,
+  isUndecryptable,
+  isUnexplained,
+} from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { differences, differencesAfterSetting, makeWith, type Template } from '../objects/template.ts';
@@ -227,7 +234,8 @@ function openingFailure(token: Token, error: CryptokiError): unknown {
 
 function undecryptable(token: Token, error: CryptokiError, scope?: ErrorScope): KeyferryError {
   const why = 'it is damaged, or it was wrapped under another RSA key or with another hash';
-  const message = `the wrapped key cannot be decrypted: ${why} (${error.call}: ${ckrName(error.value)})`;
+  const advice = adviceFor(error, token.profile.keyFailureAdvice);
+  const message = `the wrapped key cannot be decrypted: ${why}${advice} (${error.call}: ${ckrName(error.value)})`;
   return new KeyferryError('device-refused', `${token.name}: ${message}. ${NOTHING_CREATED}`, {
     device: token.name,
     operation: error.call,

@@ -18,10 +18,12 @@ import { barePoint, ecFromSpki } from '../../../keys/curve.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
+import { isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { findSpki } from '../objects/public-half.ts';
+import { hasFipsLimitsForPairs } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
 import { sign } from './signature.ts';
@@ -63,14 +65,28 @@ const bySignature: Proof = async (token, { handle, type, attributes }, publicKey
   return verify(isEdwards ? null : 'sha256', data, { key: publicKey, dsaEncoding: 'ieee-p1363' }, signature);
 };
 
+/** With OAEP and SHA-1, this much fits under a key of 512 bits. */
+const PLAINTEXT_BYTES = 16;
+
+/** OAEP comes first, because FIPS mode forbids PKCS#1 v1.5. Some devices and keys decrypt only with PKCS#1 v1.5. */
 const byDecryption: Proof = async (token, { handle, type, attributes }, publicKey) => {
   if (attributes.decrypt !== true || type !== 'rsa') return null;
-  const data = randomBytes(32);
-  const encrypted = publicEncrypt({ key: publicKey, padding: constants.RSA_PKCS1_PADDING }, data);
-  const opened = await token.pool.use((session) =>
-    token.module.decrypt(session, { type: CKM.RSA_PKCS }, handle, encrypted),
-  );
-  return data.equals(opened);
+  const decrypts = async (mechanism: Mechanism, padding: number, oaepHash?: string): Promise<boolean> => {
+    const data = randomBytes(PLAINTEXT_BYTES);
+    const encrypted = publicEncrypt({ key: publicKey, padding, oaepHash }, data);
+    return data.equals(await token.pool.use((session) => token.module.decrypt(session, mechanism, handle, encrypted)));
+  };
+  const withPkcs1 = (): Promise<boolean> => decrypts({ type: CKM.RSA_PKCS }, constants.RSA_PKCS1_PADDING);
+  const hash = token.abilities.unwrap.has('rsa-oaep-sha1') ? 'sha1' : 'sha256';
+  const oaep = token.abilities.unwrap.get(`rsa-oaep-${hash}`);
+  if (oaep === undefined) return await withPkcs1();
+  try {
+    return await decrypts(oaep.mechanism, constants.RSA_PKCS1_OAEP_PADDING, hash);
+  } catch (oaepError) {
+    if (!isProbeRefused(oaepError) && !isUnexplained(oaepError)) throw oaepError;
+    // A refusal of PKCS#1 v1.5 must not turn a failed call into "this key has no proof".
+    return await withPkcs1().catch((error: unknown) => Promise.reject(isProbeRefused(error) ? oaepError : error));
+  }
 };
 
 const SESSION_KEY = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { PRIVATE: true, SENSITIVE: true, ENCRYPT: true });
@@ -82,6 +98,8 @@ const SESSION_KEY_BYTES = 32;
  */
 const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle }, publicKey) => {
   if (attributes.derive !== true || type !== 'ec' || !token.mechanisms.has(CKM.ECDH1_DERIVE)) return null;
+  // The return value of this refusal is not documented, so it could not be told from a failure.
+  if (hasFipsLimitsForPairs(token)) return null;
   const { namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
   const own = newKeyPair({ namedCurve });
   const { point } = ecFromSpki(own.publicKey.export({ type: 'spki', format: 'der' })) ?? {};

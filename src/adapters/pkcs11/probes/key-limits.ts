@@ -34,13 +34,39 @@ export function successorFindings(token: Token, key: Usable): readonly Finding[]
   return lost.length === 0 ? [] : [note(reason)];
 }
 
+/** PKCS#11 does not show FIPS mode, so the limit of triple DES stands for it. */
+export const hasFipsLimitsForPairs = ({ profile, abilities }: Token): boolean =>
+  profile.limitsPairsInFipsMode === true && abilities.onlyDecryptsTripleDes;
+
+type TypeAndUses = Pick<KeyRecord, 'type' | 'attributes'>;
+
 /** `fingerprint`: the one that the new key will be compared with, if the plan has it. */
-export function tripleDesFindings(
-  { name, abilities }: Token,
-  { type, attributes }: Pick<KeyRecord, 'type' | 'attributes'>,
+export function fipsFindings(
+  token: Token,
+  key: TypeAndUses,
   fingerprint: Fingerprint | null = null,
 ): readonly Finding[] {
-  if (type !== 'des3' || attributes.encrypt !== true || !abilities.onlyDecryptsTripleDes) return [];
+  if (key.type === 'des3') return tripleDesFindings(token, key, fingerprint);
+  return hasFipsLimitsForPairs(token) ? pairFindings(token, key) : [];
+}
+
+function pairFindings({ name }: Token, { type, attributes }: TypeAndUses): readonly Finding[] {
+  if (type === 'rsa' && (attributes.decrypt === true || attributes.unwrap === true)) {
+    const limit = `cannot decrypt or unwrap with PKCS#1 v1.5 padding on ${name} (FIPS mode)`;
+    return [note(`${limit}; re-encrypt such data with OAEP while the old key exists`)];
+  }
+  if (type !== 'ec' || attributes.derive !== true) return [];
+  const limit = `cannot use ECDH without a KDF on ${name} (FIPS mode)`;
+  if (attributes.sign === true) return [note(limit)];
+  return [note(`${limit}, so keyferry compares only its public key; test the copy with its application`)];
+}
+
+function tripleDesFindings(
+  { name, abilities }: Token,
+  { attributes }: TypeAndUses,
+  fingerprint: Fingerprint | null,
+): readonly Finding[] {
+  if (attributes.encrypt !== true || !abilities.onlyDecryptsTripleDes) return [];
   const limit = `cannot encrypt on ${name}, where triple DES only decrypts (FIPS mode)`;
   // A device would have given the plan a fingerprint by decryption. A folder has only the one that was packed.
   if (fingerprint?.method === 'encrypt-ecb' && attributes.decrypt === true)

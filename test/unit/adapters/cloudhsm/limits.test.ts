@@ -1,6 +1,8 @@
 /** What the user guide of CloudHSM forbids, and both answers to the questions that it leaves open. */
 import { describe, expect, test } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
+import type { AdminTool } from '../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
+import { ToolRefusal } from '../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { listedTokens } from '../../../../src/adapters/cloudhsm/admin/officer-session.ts';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { checkValue } from '../../../../src/adapters/cloudhsm/runbook/cli-keys.ts';
@@ -11,9 +13,11 @@ import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/m
 import { CKA, CKF, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Finding, KeyDevice } from '../../../../src/device/adapter.ts';
+import { parametersOf } from '../../../../src/keys/curve.ts';
 import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
 import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm-personality.ts';
+import { simulatedTool } from '../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { administered, perform } from '../../../support/cluster-administration.ts';
 import { aCluster, flag, logIn, makeAes, nodeAt, userId } from '../../../support/cluster-fixtures.ts';
 import {
@@ -29,13 +33,8 @@ import {
   wrapCall,
 } from '../../../support/pkcs11-devices.ts';
 
-const PERSONALITY = cloudhsmPersonality({
-  label: 'generic',
-  serial: 'C1',
-  pin: '1234',
-  defects: {},
-  hsmType: 'unlimited',
-});
+const OPTIONS = { label: 'generic', serial: 'C1', pin: '1234', defects: {}, hsmType: 'unlimited' } as const;
+const PERSONALITY = cloudhsmPersonality(OPTIONS);
 const PROFILE = { ...CLOUDHSM_PROFILE, settle: { reads: 1, intervalMs: 0 } };
 
 const openCluster = ({ personality, stub, open }: StubOptions = {}) =>
@@ -146,6 +145,140 @@ test.each([CKR.MECHANISM_INVALID, CKR.FUNCTION_FAILED])(
     );
   },
 );
+
+describe('key pairs in FIPS mode', () => {
+  const { mechanisms } = cloudhsmPersonality({ ...OPTIONS, isFips: true });
+  const OAEP_WORKS = (): void => undefined;
+
+  /** Generates a pair whose private key has only this use, and returns a function that proves the pair. */
+  async function pairFor(use: 'decrypt' | 'derive', options: StubOptions) {
+    const { device } = await openCluster(options);
+    const kind = use === 'decrypt' ? ({ type: 'rsa', bits: 2048 } as const) : ({ type: 'ec', curve: 'P-256' } as const);
+    const like = planned({ class: 'private', ...kind, attributes: { [use]: true } });
+    const { outputs, violations } = await perform(device, 'generate-successor-pair', { like });
+    expect(violations).toEqual([]);
+    const key = outputs.private_key as KeyRef;
+    return () => device.fingerprint({ key, salt: SALT, methods: ['public-key'], byUse: true });
+  }
+
+  /** Lists the mechanisms with which RSA keys have decrypted. `answer` replaces the plaintext. */
+  function watching(onOaep: () => void, answer?: Uint8Array) {
+    const worked: number[] = [];
+    const stub: StubOptions['stub'] = (real) => ({
+      async decrypt(session, mechanism, ...more) {
+        if (mechanism.type !== CKM.RSA_PKCS && mechanism.type !== CKM.RSA_PKCS_OAEP)
+          return await real.decrypt(session, mechanism, ...more);
+        if (mechanism.type === CKM.RSA_PKCS_OAEP) onOaep();
+        const plaintext = await real.decrypt(session, mechanism, ...more);
+        worked.push(mechanism.type);
+        return answer ?? plaintext;
+      },
+    });
+    return { worked, stub };
+  }
+
+  test('a key that only decrypts is proven with OAEP, and other material is noticed', async () => {
+    const { worked, stub } = watching(OAEP_WORKS);
+    await (await pairFor('decrypt', { personality: { mechanisms }, stub }))();
+    expect(worked).toEqual([CKM.RSA_PKCS_OAEP]);
+    const wrong = watching(OAEP_WORKS, new Uint8Array(16));
+    const prove = await pairFor('decrypt', { personality: { mechanisms }, stub: wrong.stub });
+    await expect(prove()).rejects.toMatchObject({ code: 'verification-failed' });
+  });
+
+  test.each([CKR.MECHANISM_INVALID, CKR.FUNCTION_FAILED])(
+    'outside that mode, PKCS#1 v1.5 proves the key if OAEP answers %i',
+    async (code) => {
+      const { worked, stub } = watching(() => refuse(code));
+      await (await pairFor('decrypt', { stub }))();
+      expect(worked).toEqual([CKM.RSA_PKCS]);
+    },
+  );
+
+  test('a failure of OAEP stays an error', async () => {
+    const { stub } = watching(() => refuse(CKR.FUNCTION_FAILED));
+    const prove = await pairFor('decrypt', { personality: { mechanisms }, stub });
+    await expect(prove()).rejects.toMatchObject({ code: 'device-busy' });
+  });
+
+  test('a key that only derives is not asked for ECDH without a KDF', async () => {
+    const stub: StubOptions['stub'] = (real) => ({
+      C_GetMechanismList: (slot) => [...real.C_GetMechanismList(slot), CKM.ECDH1_DERIVE],
+      C_DeriveKey: () => refuse(CKR.FUNCTION_FAILED),
+    });
+    const prove = await pairFor('derive', { personality: { mechanisms }, stub });
+    expect(await prove()).toMatchObject({ method: 'public-key' });
+    await expect((await pairFor('derive', { stub }))()).rejects.toMatchObject({ code: 'device-busy' });
+  });
+
+  test.each([
+    ['rsa', { decrypt: true }, only('note', 'cannot decrypt or unwrap with PKCS#1 v1.5')],
+    ['rsa', { unwrap: true }, only('note', 'cannot decrypt or unwrap with PKCS#1 v1.5')],
+    ['rsa', { sign: true }, []],
+    ['ec', { derive: true }, only('note', 'keyferry compares only its public key')],
+    ['ec', { sign: true }, []],
+  ] as const)('the plan names the limit of an %s key with %o', async (type, attributes, expected) => {
+    const key = { class: 'private', type, bits: type === 'rsa' ? 2048 : 256, attributes } as const;
+    expect(await arrival((await openCluster({ personality: { mechanisms } })).device, key)).toEqual(expected);
+    expect(await arrival((await openCluster()).device, key)).toEqual([]);
+  });
+});
+
+test('only the private key of a deriving pair gets CKA_DERIVE, which the simulator refuses for public keys', async () => {
+  const { module, session } = logIn(await aCluster());
+  const publicPart = [{ type: CKA.EC_PARAMS, value: parametersOf('P-256') }, flag(CKA.DERIVE, true)];
+  await expect(module.C_GenerateKeyPair(session, { type: CKM.EC_KEY_PAIR_GEN }, publicPart, [])).rejects.toMatchObject({
+    value: CKR.TEMPLATE_INCONSISTENT,
+  });
+  const like = planned({ class: 'private', type: 'ec', curve: 'P-256', attributes: { derive: true } });
+  const derives = async (device: KeyDevice): Promise<Record<string, unknown>> =>
+    Object.fromEntries((await listKeys(device)).map((key) => [key.class, key.attributes.derive]));
+  const [{ device: generating }, { device: other }] = [await openCluster(), await openStubbed()];
+  expect((await perform(generating, 'generate-successor-pair', { like })).violations).toEqual([]);
+  expect(await derives(generating)).toEqual({ private: true, public: false });
+  const { outputs } = await perform(other, 'generate-successor-pair', { like });
+  expect(await derives(other)).toEqual({ private: true, public: true });
+
+  const { device: importing } = await openCluster();
+  const { pem } = (await perform(other, 'export-public-key', { key: outputs.private_key })).outputs;
+  expect((await perform(importing, 'import-public-half', { like, 'public-key': pem })).violations).toEqual([]);
+  expect(await derives(importing)).toEqual({ public: false });
+});
+
+describe('a cluster with one HSM', () => {
+  const BOTH_TOOLS = 'run both configure-pkcs11 and configure-cli with --disable-key-availability-check';
+
+  test.each(['rsa-oaep-sha256', 'rsa-aes-kwp-sha256'])(
+    'names the availability check if %s fails',
+    async (mechanism) => {
+      const target = await administered(await aCluster({ nodes: [{ id: 1, address: '10.0.1.4' }] }));
+      const { device: source } = await openStubbed();
+      const [key, route] = [await makeKey(source), await makeRoute(source, target)];
+      const wrap = wrapCall(key, route);
+      const { outputs } = await source.perform({ ...wrap, args: { ...wrap.args, mechanism } });
+      const unwrap = unwrapCall(outputs.data, key, route);
+      await expect(target.perform({ ...unwrap, args: { ...unwrap.args, mechanism } })).rejects.toThrow(BOTH_TOOLS);
+    },
+  );
+
+  test('names it if the tool refuses, and does not take that for a wrong password', async () => {
+    const cluster = await aCluster();
+    await makeAes(logIn(cluster));
+    const real = simulatedTool(cluster);
+    const refusal = new ToolRefusal(
+      'Cannot perform the requested key operation as the key must be available on at least 2 HSMs. Either increase …',
+    );
+    const tool: AdminTool = {
+      run: (args, call) => (args[0] === 'key' ? Promise.reject(refusal) : real.run(args, call)),
+    };
+    const device = await administered(cluster, { tool });
+    const [key] = (await listKeys(device, { kcv: false })).map(refOf);
+    await expect(perform(device, 'key-info', { key })).rejects.toMatchObject({
+      code: 'device-refused',
+      hint: expect.stringContaining(BOTH_TOOLS),
+    });
+  });
+});
 
 describe('the slot', () => {
   test('can have a number above 2^53', async () => {

@@ -38,7 +38,7 @@ import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { TRANSIT_KEK } from '../../objects/wrapping-attributes.ts';
 import { fingerprintKey, fingerprintMethods } from '../../operations/fingerprints.ts';
 import { transportPair } from '../../operations/transport-pair.ts';
-import { tripleDesFindings } from '../../probes/key-limits.ts';
+import { fipsFindings } from '../../probes/key-limits.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 import { importClearKey, transportIn } from './clear-transport.ts';
 import { readKeyFile, requireFit } from './key-file.ts';
@@ -248,7 +248,7 @@ async function lookAt(token: Token, args: Partial<Args>, salt: Uint8Array | null
         : [
             ...(await restrictionFindings(token, arriving, args)),
             ...(await keptFindings(token, args)),
-            ...tripleDesFindings(token, {
+            ...fipsFindings(token, {
               type: target.type,
               attributes: args.like?.record?.attributes ?? { encrypt: true },
             }),

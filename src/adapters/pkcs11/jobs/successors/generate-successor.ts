@@ -53,7 +53,10 @@ function successorOf(token: Token, args: Args): NewSecretKey | string {
   const { type, bits } = described;
   const attributes = { private: true, sensitive: true, ...NO_USAGE, ...described.attributes };
   const successor = { type: type as NewSecretKey['type'], bits, label: args.like.locator.label, attributes };
-  return generationProblem(token, successor) ?? successor;
+  const problem = generationProblem(token, successor);
+  if (problem === null) return successor;
+  const canUseAes = type === 'des3' && generationProblem(token, { type: 'aes', bits: 256 }) === null;
+  return canUseAes ? `${problem}; for an AES successor, use -i type=aes-256` : problem;
 }
 
 function requireSuccessor(token: Token, args: Args): NewSecretKey {

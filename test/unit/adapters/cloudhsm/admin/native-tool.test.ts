@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ToolFailure, type ToolOptions, ToolRefusal } from '../../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { nativeTool } from '../../../../../src/adapters/cloudhsm/admin/native-tool.ts';
+import { quotaWaitMs } from '../../../../../src/device/quota-waits.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
 
 const LOGIN: ToolOptions = { login: { role: 'admin', pin: new Secret('officer1:pass-word-1') } };
@@ -16,7 +17,7 @@ function program(body: string, timeoutMs = 10_000) {
   const path = join(folder, 'cloudhsm-cli');
   const head = `#!${process.execPath}\nconst answer = (error_code, data) => console.log(JSON.stringify({ error_code, data }));\n`;
   writeFileSync(path, `${head}${body}`, { mode: 0o700 });
-  return nativeTool({ path, timeoutMs });
+  return nativeTool({ device: 'cluster', path, timeoutMs });
 }
 
 const failure = async (call: Promise<unknown>): Promise<ToolFailure> => {
@@ -101,8 +102,33 @@ describe('cloudhsm-cli as a process', () => {
     expect(error).toMatchObject({ hasStarted: true, message: 'no answer within 0.3 s' });
   });
 
+  it('runs one command at a time, also after a refusal, and the wait does not count for a step', async () => {
+    const tool = program(`
+      const fs = require('node:fs');
+      const [, own, word] = process.argv;
+      fs.appendFileSync(own + '.log', '(' + word);
+      setTimeout(() => {
+        fs.appendFileSync(own + '.log', ')');
+        answer(word === 'b' ? 1 : 0, fs.readFileSync(own + '.log', 'utf8'));
+      }, 50);
+    `);
+    const waitedBefore = quotaWaitMs('cluster');
+    const results = await Promise.allSettled(['a', 'b', 'c', 'd'].map((word) => tool.run([word], LOGIN)));
+    expect(results.at(-1)).toEqual({ status: 'fulfilled', value: '(a)(b)(c)(d)' });
+    expect(quotaWaitMs('cluster')).toBeGreaterThan(waitedBefore);
+  });
+
+  it('does not start the commands that have waited behind two without an answer', async () => {
+    const tool = program('setInterval(() => undefined, 1000);', 100);
+    const errors = await Promise.all([1, 2, 3, 4].map(() => failure(tool.run([], LOGIN))));
+    const wasSkipped = ({ message, hasStarted }: ToolFailure): boolean =>
+      message.includes('not started') && !hasStarted;
+    expect(errors.map(wasSkipped)).toEqual([false, false, true, true]);
+    expect((await failure(tool.run([], LOGIN))).message).toBe('no answer within 0.1 s');
+  });
+
   it('reports that nothing changed if the tool does not exist', async () => {
-    const tool = nativeTool({ path: '/nonexistent/cloudhsm-cli', timeoutMs: 1000 });
+    const tool = nativeTool({ device: 'cluster', path: '/nonexistent/cloudhsm-cli', timeoutMs: 1000 });
     expect((await failure(tool.run(['user', 'create'], LOGIN))).hasStarted).toBe(false);
   });
 });
