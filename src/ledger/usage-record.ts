@@ -7,10 +7,7 @@
  */
 import { dirname } from 'node:path';
 import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
-import type { KeyDevice } from '../device/adapter.ts';
-import { methodsOf } from '../device/kit/device-methods.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { operatorError } from '../errors/or-error.ts';
 import { withLock } from '../storage/lock.ts';
 import { pathExists } from '../storage/write-file.ts';
 import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
@@ -74,27 +71,6 @@ async function readUsage(path: string): Promise<UsageRecord> {
     if (format === FORMAT && typeof record.position === 'number' && Array.isArray(record.uses)) return record;
   }
   throw damaged('it is not the record of an audit log');
-}
-
-/** Reads the log now and when the device is closed, if step 2 has begun a record for this device. */
-export async function withUsageRecord(home: string, device: KeyDevice & LogsUse): Promise<KeyDevice> {
-  const readIfRecorded = async (): Promise<void> => {
-    if (await pathExists(ledgerPath(home, 'usage', await device.serialOfLog()))) await recordUsage(home, device);
-  };
-  try {
-    await readIfRecorded();
-  } catch (error) {
-    await device.close();
-    throw error;
-  }
-  return {
-    ...methodsOf(device),
-    async close() {
-      // If this reading fails, the next one finds the same entries, or reports a gap.
-      await readIfRecorded().catch(operatorError);
-      await device.close();
-    },
-  };
 }
 
 /** Says what the log cannot show for the time since the reading with the position `since`. */

@@ -102,7 +102,16 @@ test('from a YubiHSM to AWS KMS, with an escrow, plaintext and replaced keys', a
   await newcomer.type('simulator fill token --count 2 --prefix sign- --type ec-p256 --nonextractable-share 0.5');
 
   const { named, typed } = await newcomer.follow((line) => stated(line.replace('# escrow: DEVICE', 'escrow: spare')));
-  expect(named).toEqual(['escrow-device', 'subject', 'plaintext', 'data', 'format', 'trust', 'cut-over']);
+  expect(named).toEqual([
+    'escrow-device',
+    'subject',
+    'plaintext',
+    'data',
+    'format',
+    'trust',
+    'cut-over',
+    'working-keys',
+  ]);
   expect(typed).toEqual(['migrate', 'migrate --allow-plaintext', 'migrate --cut-over']);
   expect(newcomer.edits).toBe(2);
 });

@@ -33,6 +33,7 @@ const JOBS = [
   'src/report/markup.ts',
   'src/report/page.ts',
   'src/runbook/',
+  'src/session/devices/logged-device.ts',
   'src/session/devices/remote-device.ts',
   'src/storage/workbook/',
 ];

@@ -1,4 +1,4 @@
-/** Old keys that cannot be switched off: a simulated YubiHSM as the device `source`, and an application that uses it. */
+/** A simulated YubiHSM as the device `source`, whose keys cannot be switched off, and an application. */
 import { join } from 'node:path';
 import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';

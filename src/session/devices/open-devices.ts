@@ -128,7 +128,7 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
     };
     const device = await openHereOrRemote(settings, context, notice);
     if (!logsUse(device)) return device;
-    return await (await import('../../ledger/usage-record.ts')).withUsageRecord(options.home, device);
+    return await (await import('./logged-device.ts')).withUsageRecord(options.home, device);
   };
   const open = async (
     role: string,

@@ -1,0 +1,29 @@
+/** Reads the audit log of an old device before keyferry's own calls overwrite it. See ledger/usage-record.ts. */
+import type { LogsUse } from '../../device/abilities.ts';
+import type { KeyDevice } from '../../device/adapter.ts';
+import { methodsOf } from '../../device/kit/device-methods.ts';
+import { operatorError } from '../../errors/or-error.ts';
+import { ledgerPath } from '../../ledger/records.ts';
+import { recordUsage } from '../../ledger/usage-record.ts';
+import { pathExists } from '../../storage/write-file.ts';
+
+/** Reads the log now and when the device is closed, if step 2 has begun a record for this device. */
+export async function withUsageRecord(home: string, device: KeyDevice & LogsUse): Promise<KeyDevice> {
+  const readIfRecorded = async (): Promise<void> => {
+    if (await pathExists(ledgerPath(home, 'usage', await device.serialOfLog()))) await recordUsage(home, device);
+  };
+  try {
+    await readIfRecorded();
+  } catch (error) {
+    await device.close();
+    throw error;
+  }
+  return {
+    ...methodsOf(device),
+    async close() {
+      // If this reading fails, the next one finds the same entries, or reports a gap.
+      await readIfRecorded().catch(operatorError);
+      await device.close();
+    },
+  };
+}
