@@ -42,10 +42,12 @@ function createTokens(): Record<string, string> {
   return env;
 }
 
-/** Returns the source file of one of keyferry's modules, or the name of a package. Test support has neither. */
+/** Returns the source files of one of keyferry's modules, or the name of a package. Test support has neither. */
 function nameOf(url: string): string[] {
   const path = relative(REPOSITORY, fileURLToPath(url));
-  if (path.startsWith('dist/')) return [path.replace(/^dist(.*)js$/, 'src$1ts')];
+  // The files of a device host name the modules that the build has joined in them.
+  const built = path.includes('/joined/') ? readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/ )dist\/.*/gm) : [path];
+  if (path.startsWith('dist/')) return (built ?? []).map((each) => each.replace(/^dist(.*)js$/, 'src$1ts'));
   // The SQLite package is loaded only if Node.js has no SQLite, and the name of koffi's binary contains the platform.
   if (/node_modules\/(?:@photostructure|node-gyp-build|@koromix)\//.test(path)) return [];
   return /node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [];

@@ -22,6 +22,12 @@ export const execute =
       trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
   };
 
+/** For the commands of a migration: the processes of its devices start while `work` loads the command. */
+async function startingDevices(command: Command, work: () => Promise<number>): Promise<number> {
+  const { withStartAhead } = await import('../session/devices/start-ahead.ts');
+  return await withStartAhead(optionsOf<{ migration: string }>(command), work);
+}
+
 const CONCURRENCY = [
   '--concurrency <N>',
   'work on this many keys at the same time; by default, the playbook decides',
@@ -150,8 +156,10 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
       ),
     )
     .action(
-      execute(shell, async (command, plan: string | undefined) =>
-        (await import('./commands/migrate.ts')).migrate(shell, plan, optionsOf(command)),
+      execute(shell, (command, plan: string | undefined) =>
+        startingDevices(command, async () =>
+          (await import('./commands/migrate.ts')).migrate(shell, plan, optionsOf(command)),
+        ),
       ),
     );
   program
@@ -179,7 +187,9 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option(...ALL_NOTES)
     .addHelpText('after', example('keyferry retire', 'keyferry retire --step 1 --yes'))
     .action(
-      execute(shell, async (command) => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
+      execute(shell, (command) =>
+        startingDevices(command, async () => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
+      ),
     );
 }
 
@@ -569,8 +579,10 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
     .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(
-      execute(shell, async (command, old: string | undefined, others: readonly string[]) =>
-        (await import('./commands/check.ts')).check(shell, { old, others }, optionsOf(command)),
+      execute(shell, (command, old: string | undefined, others: readonly string[]) =>
+        startingDevices(command, async () =>
+          (await import('./commands/check.ts')).check(shell, { old, others }, optionsOf(command)),
+        ),
       ),
     );
   program

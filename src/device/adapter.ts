@@ -476,6 +476,11 @@ export interface Driver {
   /** The settings of a devices-file entry with this driver, without `adapter` and `driver`. */
   readonly settings: ObjectShape;
   open(settings: DeviceSettings, context: OpenContext): Promise<KeyDevice>;
+  /**
+   * Starts what `open` will need, such as a process, while the command still loads. It must not touch the device.
+   * Returns a function that ends what `open` has not used.
+   */
+  startAhead?(settings: DeviceSettings, sessions: number): Promise<() => void>;
   /** The environment variables from which the driver may read secrets. No program that keyferry starts gets them. */
   readonly secretVariables?: readonly string[];
   /** Only for `simulated`. Absent: the simulator cannot look like a certain real device. */

@@ -6,7 +6,6 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildSync } from 'esbuild';
 import { PROGRAMS } from './support-program.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -20,11 +19,11 @@ const IN_MEMORY = '/dev/shm';
 export function setup(): () => void {
   // Errors in types are printed and do not stop the tests: the built files are written even so.
   spawnSync(TSC, ['-p', 'tsconfig.build.json'], { cwd: ROOT, stdio: 'inherit' });
+  spawnSync(process.execPath, ['scripts/join-host.mjs'], { cwd: ROOT, stdio: 'inherit' });
   const folder = mkdtempSync(join(existsSync(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'keyferry-tests-'));
   process.env.TMPDIR = folder;
   buildPrograms(join(folder, PROGRAMS));
   buildStoredPrimes(folder);
-  joinHost(folder);
   return () => rmSync(folder, { recursive: true, force: true });
 }
 
@@ -48,16 +47,4 @@ function buildPrograms(folder: string): void {
 function buildStoredPrimes(folder: string): void {
   const files = ['-o', join(folder, 'stored-primes.node'), join(import.meta.dirname, 'stored-primes.c')];
   spawnSync('cc', ['-shared', '-fPIC', `-DFOLDER="${folder}"`, ...files, '-l:libcrypto.so.3'], { stdio: 'inherit' });
-}
-
-/** Joins the modules of a device host for quick-imports.mjs. Finding them one by one takes much of a host's time. */
-function joinHost(folder: string): void {
-  buildSync({
-    entryPoints: [join(ROOT, 'dist/adapters/pkcs11/host/host-main.js')],
-    outfile: join(folder, 'joined-host.js'),
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-  });
 }

@@ -2,17 +2,10 @@
  * Lets Node.js 20 start faster. A command loads hundreds of modules, and the tests start thousands of commands and device
  * hosts. Every Node.js process that a test starts loads this file, through NODE_OPTIONS in vitest.config.ts.
  *
- * Modules are read without the thread pool. A device host gets all its modules as one text, which global-setup.ts has
- * joined from the files of dist/. It loads these files themselves in the soak tests, on later releases of Node.js, in
- * core.test.ts and in the installed package.
+ * Modules are read without the thread pool.
  */
-import { existsSync, promises, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { promises, readFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
-
-const HOST = new URL('../../dist/adapters/pkcs11/host/host-main.js', import.meta.url).href;
-const JOINED_HOST = join(tmpdir(), 'joined-host.js');
 
 // The processes of the test runner get the setting that keyferry has for itself (`delayOptimisation` in
 // src/v8-settings.ts). A host sets it only when its device is open.
@@ -24,7 +17,5 @@ const { readFile } = promises;
 // This is how the loader of Node.js asks for a module. All other reads stay as they are.
 const isModule = (path, options) => path instanceof URL && options === undefined && path.pathname.endsWith('.js');
 
-const isJoined = ({ href }) => href === HOST && process.env.KEYFERRY_TEST_SIZE !== 'full' && existsSync(JOINED_HOST);
-
 promises.readFile = async (path, options) =>
-  isModule(path, options) ? readFileSync(isJoined(path) ? JOINED_HOST : path) : await readFile(path, options);
+  isModule(path, options) ? readFileSync(path) : await readFile(path, options);

@@ -5,7 +5,7 @@
 import type { Adapter } from '../../device/adapter.ts';
 import { MOVE_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
 import { jobsWith } from '../pkcs11/load-jobs.ts';
-import { NATIVE_DRIVER, openNative } from '../pkcs11/native-driver.ts';
+import { NATIVE_DRIVER, openNative, startHostAhead } from '../pkcs11/native-driver.ts';
 import { ADMIN_ACTION_SPECS } from './admin/actions/actions.ts';
 import { NATIVE_ADMIN_FIELDS, rememberingSecrets, withNativeAdministration } from './admin/settings.ts';
 import { CLOUDHSM_PROFILE } from './profile.ts';
@@ -23,6 +23,7 @@ export const cloudhsm: Adapter = {
         const device = await openNative(settings, context, CLOUDHSM_PROFILE);
         return await withNativeAdministration({ device, settings, context });
       },
+      startAhead: startHostAhead,
     },
   },
   actions: MOVE_ACTION_SPECS,

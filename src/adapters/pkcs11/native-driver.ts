@@ -139,7 +139,7 @@ export const readSelector = (values: Values): TokenSelector =>
     model: readText(values, 'model'),
   });
 
-export const readSessions = (values: Values, context: OpenContext): number =>
+export const readSessions = (values: Values, context: Pick<OpenContext, 'sessions'>): number =>
   Math.min(context.sessions, readNumber(values, 'sessions') ?? context.sessions);
 
 const WITH_PIN_PAD: ObjectShape = {
@@ -158,7 +158,13 @@ const WITH_PIN_PAD: ObjectShape = {
 export const nativeDriver = (profile: Pkcs11Profile): Driver => ({
   settings: WITH_PIN_PAD,
   open: (settings, context) => openNative(settings, context, profile),
+  startAhead: startHostAhead,
 });
+
+export async function startHostAhead({ values }: DeviceSettings, sessions: number): Promise<() => void> {
+  const { forkHostAhead } = await import('./host/fork-host.ts');
+  return forkHostAhead(readSessions(values, { sessions }));
+}
 
 export async function openNative(
   settings: DeviceSettings,

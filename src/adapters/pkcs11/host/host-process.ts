@@ -5,12 +5,8 @@
  * other, 17 µs for 8 at a time, 8 µs for 64 at a time.
  */
 
-import { type ChildProcess, fork } from 'node:child_process';
-import { createRequire } from 'node:module';
-import { extname } from 'node:path';
-import { createInterface } from 'node:readline';
-import type { Duplex, Readable } from 'node:stream';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import type { ChildProcess } from 'node:child_process';
+import type { Duplex } from 'node:stream';
 import type { CryptRequest, CryptResult } from '../../../device/adapter.ts';
 import { Outbox } from '../../../device/hosting/device-server.ts';
 import type { DeviceHost } from '../../../device/hosting/hosted-device.ts';
@@ -18,9 +14,9 @@ import { LastLines } from '../../../device/hosting/last-lines.ts';
 import { type FromHost, fromFailure, type HostRequest, type ToHost } from '../../../device/hosting/messages.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
-import { programEnvironment } from '../../../storage/program-environment.ts';
-import { isTracing, trace, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
+import { trace } from '../../../storage/trace.ts';
 import { DataPipe, hasData } from './data-pipe.ts';
+import { forkHost } from './fork-host.ts';
 import { LAST_CALL_MS, registerHost, unregisterHost } from './host-register.ts';
 import { DATA_DESCRIPTOR, type HostSetup, TRACE_DESCRIPTOR } from './host-setup.ts';
 
@@ -55,8 +51,6 @@ const KILL_WAIT_MS = 5_000;
 /** Time after the exit in which the last output of the process may arrive. */
 const LAST_WORDS_MS = 50;
 
-const DEFAULT_PROGRAM = new URL(`./host-main${extname(import.meta.url)}`, import.meta.url);
-
 export class HostProcess implements DeviceHost {
   readonly #options: HostProcessOptions;
   readonly #child: ChildProcess;
@@ -78,7 +72,7 @@ export class HostProcess implements DeviceHost {
 
   private constructor(options: HostProcessOptions) {
     this.#options = options;
-    this.#child = forkHost(options);
+    this.#child = forkHost(options.setup.sessions, options.program);
     this.#printed.listen(this.#child.stdout);
     this.#printed.listen(this.#child.stderr);
     // A process that could not be started may have no streams.
@@ -301,39 +295,3 @@ function describeExit(code: number | null, signal: NodeJS.Signals | null): strin
   if (signal === 'SIGSEGV' || signal === 'SIGABRT' || signal === 'SIGBUS') return `crashed (${signal})`;
   return signal === null ? `ended by itself (exit code ${code})` : `was ended (${signal})`;
 }
-
-/** Threads for calls without a session, and for Node's own work with files and keys. */
-const OTHER_THREADS = 4;
-
-/**
- * Every session has a thread, so that no call waits for another session. A call that waited could also begin after the
- * engine has ended. UV_THREADPOOL_SIZE must be in the environment, because the pool is first used before the program's
- * first line. env(1) adds it to the inherited environment. `detached` puts the process into a group of its own, so that
- * signals from the terminal do not reach the module.
- */
-function forkHost(options: HostProcessOptions): ChildProcess {
-  const program = fileURLToPath(options.program ?? DEFAULT_PROGRAM);
-  const threads = `UV_THREADPOOL_SIZE=${options.setup.sessions + OTHER_THREADS}`;
-  // env(1) would take a path with an equals sign for a variable.
-  const starter = process.execPath.includes('=') ? ['/bin/sh', '-c', 'exec "$0" "$@"'] : [];
-  const execArgv = [threads, ...starter, process.execPath, ...loaderOptions(program)];
-  const child = fork(program, [String(process.pid)], {
-    execPath: '/usr/bin/env',
-    execArgv,
-    env: programEnvironment(),
-    serialization: 'advanced',
-    detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', ...(isTracing() ? [traceDescriptor() ?? ('pipe' as const)] : [])],
-  });
-  // On another host, this process has no file, and passes the lines on. A pipe keeps them if the module crashes.
-  const lines = child.stdio.at(TRACE_DESCRIPTOR) as Readable | null | undefined;
-  if (lines)
-    createInterface(lines)
-      .on('line', writeTraceLine)
-      .on('error', () => undefined);
-  return child;
-}
-
-/** In a checkout, the program is TypeScript and needs tsx. In the published package it is JavaScript. */
-export const loaderOptions = (program: string): string[] =>
-  program.endsWith('.ts') ? ['--import', pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href] : [];

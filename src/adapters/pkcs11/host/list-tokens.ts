@@ -7,7 +7,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { programEnvironment } from '../../../storage/program-environment.ts';
 import { CKF } from '../module/constants.ts';
 import type { TokenInfo } from '../module/cryptoki.ts';
-import { loaderOptions } from './host-process.ts';
+import { loaderOptions } from './fork-host.ts';
 
 export interface ListedToken extends Pick<TokenInfo, 'slot' | 'label' | 'serial' | 'model'> {
   readonly hasPinPad: boolean;
