@@ -6,6 +6,8 @@ import { isKind } from '../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, shownName } from '../keys/key-record.ts';
@@ -24,7 +26,7 @@ import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { lateCorrections } from './late-corrections.ts';
-import { listedIn } from './listed-objects.ts';
+import { listedIn, loneObjects } from './listed-objects.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { followedBy } from './result.ts';
 import { type Explained, givenInputs, planStage, playbookOf, type Stage } from './stage.ts';
@@ -252,7 +254,8 @@ export async function otherStages(
 ): Promise<readonly Stage[]> {
   const { migration, from, to } = work;
   const stages: Stage[] = [];
-  if (canCopyObjects(from, to) && (listed === null || [...listed.keys()].some((name) => objectIn(name) !== null))) {
+  const isAnyListed = listed === null || [...listed.keys()].some((name) => objectIn(name) !== null);
+  if (canCopyObjects(from, to) && isAnyListed && (await mayHaveObjects(work))) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
       source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
@@ -270,6 +273,12 @@ export async function otherStages(
       input: { files: join(migration.certificates, '*') },
     });
   return stages;
+}
+
+/** Most devices have none, and then need no plan. If the device gives no answer, the plan deals with that. */
+async function mayHaveObjects(work: OpenMigration): Promise<boolean> {
+  const objects = await loneObjects(work).catch(operatorError);
+  return objects instanceof KeyferryError || objects.length > 0;
 }
 
 /** The stages that convert the files of each manifest, and after them those that put the results in place. */

@@ -62,6 +62,8 @@ export interface MakePlanOptions {
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */
   readonly trials?: TrialMemory | undefined;
+  /** True if keys will probably move, so that it pays to prepare their trials before they are known. */
+  readonly expectsMoves?: boolean;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -101,12 +103,14 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     planScope: { inputs, steps: {} },
   });
   const previewItems = async (): ReturnType<typeof planItems> => {
+    const pairs = options.expectsMoves === true ? trials.generateAhead(context) : undefined;
     let ahead: Promise<void> | undefined;
     try {
       return await planItems(context, options.onProgress, keyList, options, () => {
         ahead = previewAhead(context);
       });
     } finally {
+      await pairs;
       await Promise.all([trials.end(), ahead]);
     }
   };

@@ -52,6 +52,21 @@ export class Trials {
     this.#memory = memory;
   }
 
+  /**
+   * Lets the targets generate their wrapping key pairs while the source is still being read. The trial that needs a pair
+   * gets the same answer again, so this never rejects.
+   */
+  async generateAhead(context: Trying): Promise<void> {
+    const generate = async (route: WrappingSteps): Promise<void> => {
+      const [source, target] = endsOf(route, context)?.map(({ device }) => device) ?? [];
+      const bits = wrappingPair(route, context.playbook, context.planScope)?.bits;
+      if (!source || !target || bits === undefined || !triesRoutes(source) || !triesRoutes(target)) return;
+      this.#used.add(target);
+      await target.trialPair(bits);
+    };
+    await Promise.allSettled(context.routes.map(generate));
+  }
+
   /** Returns a result for each route that the key takes. */
   async ofKey(record: KeyRecord, scope: Scope, context: Trying): Promise<readonly Trial[]> {
     const trials: Trial[] = [];

@@ -173,6 +173,7 @@ async function routesTo(
         inputs,
         devices,
         ...planning,
+        expectsMoves: !isLossy && !hasArrivals(planning.ledger),
         approvers: {},
         fingerprint: true,
         version: packageVersion(),
@@ -188,6 +189,11 @@ async function routesTo(
     if ((await addPlan(false)) && 'allow_lost' in playbook.inputs) await addPlan(true);
   }
   return { planned };
+}
+
+function hasArrivals(ledger: Ledger | undefined): boolean {
+  for (const { arrivals } of ledger?.keys() ?? []) if (arrivals.length > 0) return true;
+  return false;
 }
 
 /** The inputs with which a playbook accepts all losses. */
