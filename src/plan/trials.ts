@@ -53,8 +53,8 @@ export class Trials {
   }
 
   /**
-   * Lets the targets generate their wrapping key pairs while the source is still being read. The trial that needs a pair
-   * gets the same answer again, so this never rejects.
+   * Lets the targets generate their wrapping key pairs while the source is still being read. The trial that needs a
+   * pair gets the same answer again, so this never rejects.
    */
   async generateAhead(context: Trying): Promise<void> {
     const generate = async (route: WrappingSteps): Promise<void> => {
