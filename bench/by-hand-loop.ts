@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
+import type { Stopwatch, Times } from './stopwatch.ts';
 
 const TOOL = `
 set -eu
@@ -31,19 +32,15 @@ while [ "$index" -lt "$COUNT" ]; do
 done
 `;
 
-/** Returns keys per second. */
-export function runByHandLoop(count: number, parentDir: string): number {
+export async function runByHandLoop(count: number, parentDir: string, stopwatch: Stopwatch): Promise<Times> {
   const dir = mkdtempSync(join(parentDir, 'by-hand-'));
   try {
     const conf = makeSoftHsmTokens(dir, count);
     writeFileSync(join(dir, 'wrapping-key'), randomBytes(32));
     const settings = { SOFTHSM2_CONF: conf, MODULE: SOFTHSM_MODULE, PIN: BENCH_PIN, COUNT: String(count) };
     const env = { ...process.env, ...settings };
-    const run = (script: string) => execFileSync('sh', ['-c', script], { cwd: dir, env, stdio: 'pipe' });
-    run(PREPARE);
-    const start = performance.now();
-    run(MOVE);
-    return count / ((performance.now() - start) / 1000);
+    execFileSync('sh', ['-c', PREPARE], { cwd: dir, env, stdio: 'pipe' });
+    return await stopwatch.time(['sh', '-c', MOVE], dir, env);
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

@@ -12,6 +12,8 @@ export interface CaseResult {
   readonly better: 'higher' | 'lower';
   readonly unit: 'share' | 'times' | 'MB' | 'ms' | 'calls';
   readonly isMet: boolean;
+  /** Says why `ratio` is NaN. The goal then counts as not met. */
+  readonly notMeasured?: string;
   /** Whatever else was measured. */
   readonly detail: Readonly<Record<string, number | readonly number[]>>;
 }

@@ -1,21 +1,20 @@
 /** The cases of the benchmark, with their sizes. */
-import { runBareOaepLoop } from './bare-oaep-loop.ts';
 import type { CaseOptions, CaseResult } from './case.ts';
 import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
+import { fiveKeysCases } from './five-keys-cases.ts';
 import { kmsQuotaCases } from './kms-quota-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
 import { meteredModule } from './metered-module.ts';
-import { growthCase, migrateCases } from './migrate-cases.ts';
+import { growthCase, migrateCase } from './migrate-cases.ts';
 import { networkCases } from './network-cases.ts';
 import type { BenchOptions } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
-import { reencryptionCases } from './reencryption-case.ts';
-import { runBareSoftHsmLoop } from './softhsm-bare-loop.ts';
+import { reencryptionCase } from './reencryption-case.ts';
 import { startUpCase } from './start-up-case.ts';
-import { transferCases } from './transfer-case.ts';
+import { transferCase } from './transfer-case.ts';
 
 export interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
   /** A folder in a file system in memory. SoftHSM writes a file for each key, so a disk would decide every ratio. */
@@ -32,34 +31,28 @@ const commandMemory =
   (base, { isQuick, keys }) =>
     commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
 
-/** The cases that measure memory or count calls need no idle cores, and run only with `--only`. */
 export const CASES: Readonly<Record<string, Case>> = {
   migrate: (base, { isQuick }) =>
-    migrateCases({
+    migrateCase(meteredModule(base.dir), {
       ...base,
       dir: base.inMemory,
       keys: isQuick ? 30 : 600,
       loopKeys: isQuick ? 10 : 100,
-      rounds: isQuick ? 1 : 3,
+      rounds: isQuick ? 1 : 5,
     }),
-  growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 20_000 }),
+  'five-keys': (base, { isQuick, baseline }) =>
+    fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),
+  growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 10_000 }),
   'rsa-oaep-simulators': (base, { isQuick, keys }) =>
-    transferCases(
-      {
-        name: 'rsa-oaep-simulators',
-        goal: 0.9,
-        bare: () => runBareOaepLoop(isQuick ? 500 : 2_000),
-        provenKeys: isQuick ? 500 : 2_000,
-      },
-      { ...base, keys: keys ?? (isQuick ? 500 : 6_000), rounds: isQuick ? 1 : 3 },
+    transferCase(
+      { name: 'rsa-oaep-simulators', provenKeys: isQuick ? 500 : 2_000 },
+      { ...base, keys: keys ?? (isQuick ? 500 : 4_000), rounds: isQuick ? 1 : 3 },
     ),
   softhsm: (base, { isQuick }) => {
-    const count = isQuick ? 60 : 400;
-    const bare = async (): Promise<number> =>
-      (await runBareSoftHsmLoop({ count, parentDir: base.inMemory })).keysPerSecond;
-    return transferCases(
-      { name: 'softhsm', module: meteredModule(base.dir), goal: 0.8, bare, provenKeys: count },
-      { ...base, dir: base.inMemory, keys: count, rounds: isQuick ? 1 : 3 },
+    const keys = isQuick ? 60 : 400;
+    return transferCase(
+      { name: 'softhsm', module: meteredModule(base.dir), provenKeys: keys },
+      { ...base, dir: base.inMemory, keys, rounds: isQuick ? 1 : 3 },
     );
   },
   network: (base, { isQuick }) =>
@@ -77,13 +70,15 @@ export const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   reencryption: (base, { isQuick }) =>
-    reencryptionCases({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
+    reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
+  'retirement-memory': commandMemory('retirement-memory'),
+  'backup-memory': commandMemory('backup-memory'),
   'command-memory': commandMemory('command-memory'),
   'migration-memory': commandMemory('migration-memory'),
   'handover-memory': commandMemory('handover-memory'),
-  'backup-memory': commandMemory('backup-memory'),
+  'trial-memory': commandMemory('trial-memory'),
   'start-up': (base, { isQuick }) => startUpCase({ ...base, rounds: isQuick ? 5 : 21 }),
 };

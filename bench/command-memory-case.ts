@@ -4,7 +4,7 @@
  * of ssh starts it on this computer.
  */
 import { spawn } from 'node:child_process';
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -24,16 +24,34 @@ const limitMs = (keys: number): number => 120_000 + keys * 30;
 
 /** Receipts count only with a signature. One key signs for both places here. */
 const SIGNING = { 'signing-key': 'auditor.pem', 'signed-by': ['signer.pem'] };
-/** The plan of step 3 of a retirement is blocked without them. */
+/** Step 3 of a retirement needs their signatures. */
 const APPROVERS = ['alice', 'bob'];
 const FROM = '--device source=classic';
 const TO = '--device target=cluster -i name=berlin';
+const BACKUP = [
+  `run handover-1-open --yes ${TO} -i folder=parcel -i purpose=backup`,
+  `run hsm-backup --yes ${FROM} -i fingerprint=FINGERPRINT`,
+];
+/** This command ends with the exit code for waiting. All others must end with 0. */
+const ASK_FOR_SIGNATURES = 'retire --step 3 --skip-wait --yes';
+const WAITING = 4;
 
 /**
  * The commands of a case run in this order. Later ones have to read the journals of all earlier runs. FINGERPRINT
- * stands for the fingerprint of `to.pem`, and LATEST for the newest run.
+ * stands for the fingerprint of `to.pem`, LATEST for the newest run, and SIGNATURE_alice for a file with the signature
+ * of that approver.
  */
 const COMMANDS = {
+  'retirement-memory': [
+    'migrate --yes',
+    'retire --step 1 --yes',
+    'retire --step 2 --yes',
+    ASK_FOR_SIGNATURES,
+    'approval-request --out to-sign',
+    ...APPROVERS.map((name) => `approve --as ${name} --signature SIGNATURE_${name}`),
+    'retire --step 3 --yes',
+  ],
+  'backup-memory': [...BACKUP, `run hsm-restore --yes ${TO}`],
   'command-memory': [
     'keys classic',
     'plan classic-to-cloudhsm --out first.plan --html plan.html',
@@ -74,13 +92,7 @@ const COMMANDS = {
     `run handover-4-close --yes ${TO} --home berlin`,
     'overview --home london',
   ],
-  'backup-memory': [
-    `run handover-1-open --yes ${TO} -i folder=parcel -i purpose=backup`,
-    `run hsm-backup --yes ${FROM} -i fingerprint=FINGERPRINT`,
-    `plan hsm-backup ${FROM} -i fingerprint=FINGERPRINT`,
-    `run hsm-backup-trial --yes ${TO}`,
-    `run hsm-restore --yes ${TO}`,
-  ],
+  'trial-memory': [...BACKUP, `plan hsm-backup ${FROM} -i fingerprint=FINGERPRINT`, `run hsm-backup-trial --yes ${TO}`],
 } as const;
 
 export type MemoryCaseName = keyof typeof COMMANDS;
@@ -97,7 +109,9 @@ export async function commandMemoryCase(
   const run = (command: string): Promise<number> => peakMb(command, { dir, programs, timeoutMs: limitMs(keys) });
   try {
     writeJob(dir, programs);
+    const begun = performance.now();
     await run(`simulator fill classic --count ${keys} --prefix payments- -d here.yaml`);
+    progress(`${name}: ${keys} keys are generated after ${round((performance.now() - begun) / 1000)} s`);
     const peaks = new Map<string, number>();
     for (const command of COMMANDS[name]) {
       const start = performance.now();
@@ -147,7 +161,11 @@ function writeJob(dir: string, programs: string): void {
   const migration = { keyferry: 1, migration: 'payments', from: 'classic', to: 'cluster' };
   write('migration.yaml', JSON.stringify({ ...migration, inputs: { elsewhere: 'nothing' } }));
   const newPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  for (const name of APPROVERS) write(`${name}.pem`, newPair().publicKey.export({ type: 'spki', format: 'pem' }));
+  for (const name of APPROVERS) {
+    const pair = newPair();
+    write(`${name}.pem`, pair.publicKey.export({ type: 'spki', format: 'pem' }));
+    write(`${name}.key`, pair.privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  }
   const { privateKey, publicKey } = newPair();
   write('signer.pem', publicKey.export({ type: 'spki', format: 'pem' }));
   write('auditor.pem', privateKey.export({ type: 'pkcs8', format: 'pem' }));
@@ -156,10 +174,21 @@ function writeJob(dir: string, programs: string): void {
 function filledIn(dir: string, command: string): string {
   return command
     .replace('LATEST', () => readdirSync(join(dir, '.keyferry/runs')).sort().at(-1) ?? '')
+    .replace(/SIGNATURE_(\w+)/, (_, approver: string) => signRequest(dir, approver))
     .replace('FINGERPRINT', () => {
       const spki = createPublicKey(readFileSync(join(dir, 'parcel/to.pem'))).export({ type: 'spki', format: 'der' });
       return addressFingerprint(spki, 'hsm');
     });
+}
+
+/** Returns the path of the signature. */
+function signRequest(dir: string, approver: string): string {
+  const folder = join(dir, 'to-sign');
+  const request = readdirSync(folder).find((name) => name.endsWith(`-${approver}.txt`));
+  if (request === undefined) throw new Error(`approval-request has written no file for ${approver}`);
+  const signature = sign('sha256', readFileSync(join(folder, request)), readFileSync(join(dir, `${approver}.key`)));
+  writeFileSync(join(dir, `${approver}.sig`), signature);
+  return `${approver}.sig`;
 }
 
 interface Job {
@@ -182,6 +211,7 @@ async function peakMb(command: string, { dir, programs, timeoutMs }: Job): Promi
   const [code, signal] = await once(child, 'exit');
   if (child.killed) throw new Error(`keyferry ${command} did not end within ${timeoutMs / 1000} s`);
   const [errors = '', kilobytes] = await output;
-  if (code !== 0) throw new Error(`keyferry ${command} ended with ${code ?? signal}\n${errors.slice(-2000)}`);
+  const expected = command === ASK_FOR_SIGNATURES ? WAITING : 0;
+  if (code !== expected) throw new Error(`keyferry ${command} ended with ${code ?? signal}\n${errors.slice(-2000)}`);
   return round(Number(kilobytes) / 1024);
 }

@@ -1,7 +1,7 @@
 /** Counts the calls to SoftHSM tokens that each further key needs. */
 import { join } from 'node:path';
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
-import { meteredModule, readCallCounts } from './metered-module.ts';
+import { meteredModule, meterSettings, readMeter } from './metered-module.ts';
 import { runEngine } from './run-engine.ts';
 import type { KeyKind } from './softhsm-tokens.ts';
 
@@ -10,9 +10,9 @@ let runs = 0;
 async function countCalls(keys: number, dir: string, kind: KeyKind): Promise<ReadonlyMap<string, number>> {
   runs += 1;
   const counts = join(dir, `calls-${runs}`);
-  const env = { CALL_DELAY_MS: '0', CALL_COUNTS: counts };
+  const env = meterSettings(counts);
   await runEngine({ keys, kind, devices: 'softhsm', parentDir: dir, module: meteredModule(dir), env });
-  return readCallCounts(counts);
+  return readMeter(counts).counts;
 }
 
 /**

@@ -7,7 +7,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
-import { inPackage } from './metered-module.ts';
+import { inPackage } from './compile.ts';
 
 /** The calls of GetParametersForImport per second. */
 const QUOTAS = { 'kms-quota': 1, 'kms-older-quota': 0.25 };

@@ -1,12 +1,12 @@
 /** A folder with a migration between two SoftHSM tokens of its own. It times commands, and counts their calls. */
-import { execFile, execFileSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { inPackage, readCallCounts } from './metered-module.ts';
+import { dirname, join } from 'node:path';
+import { median, round } from './case.ts';
+import { inPackage } from './compile.ts';
+import { type MeterReading, meterSettings, readMeter } from './metered-module.ts';
 import { BENCH_PIN } from './softhsm-tokens.ts';
-
-const MAIN = inPackage('dist/main.js');
+import { Stopwatch, type Times } from './stopwatch.ts';
 
 export interface JobCommand {
   /** RUN stands for the run that has moved the keys. */
@@ -21,15 +21,19 @@ export interface JobSetup {
   readonly tokens: string;
   /** Default: the devices file sets no limit. */
   readonly sessions?: number;
+  /** Default: the command of this checkout. */
+  readonly main?: string;
   readonly nodeOptions?: readonly string[] | undefined;
 }
 
 export class Job {
   readonly #dir: string;
-  readonly #nodeOptions: readonly string[];
+  readonly #command: readonly string[];
+  readonly #stopwatch: Stopwatch;
   readonly #env: NodeJS.ProcessEnv;
 
-  constructor(parent: string, { module, tokens, sessions, nodeOptions = [] }: JobSetup, delayMs: number) {
+  constructor(parent: string, setup: JobSetup, delayMs: number) {
+    const { module, tokens, sessions, main = inPackage('dist/main.js'), nodeOptions = [] } = setup;
     const dir = mkdtempSync(join(parent, 'job-'));
     const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
     const device = (token: string): object => ({
@@ -45,8 +49,9 @@ export class Job {
     write('devices.yaml', JSON.stringify({ devices: { source: device('source'), target: device('target') } }));
     write('migration.yaml', JSON.stringify({ keyferry: 1, migration: 'bench', from: 'source', to: 'target' }));
     this.#dir = dir;
-    this.#nodeOptions = nodeOptions;
-    const meter = { CALL_DELAY_MS: String(delayMs), CALL_COUNTS: join(dir, 'calls') };
+    this.#command = [process.execPath, ...nodeOptions, main];
+    this.#stopwatch = new Stopwatch(dirname(module));
+    const meter = meterSettings(join(dir, 'calls'), delayMs);
     this.#env = { ...process.env, ...meter, BENCH_PIN, HOME: dir, SOFTHSM2_CONF: join(dir, 'softhsm2.conf') };
   }
 
@@ -59,19 +64,14 @@ export class Job {
     const args = line
       .split(' ')
       .flatMap((word) => (word === 'RUN' ? readdirSync(join(this.#dir, '.keyferry', 'runs')) : word));
-    const start = performance.now();
-    await promisify(execFile)(process.execPath, [...this.#nodeOptions, MAIN, ...args], {
-      cwd: this.#dir,
-      env: this.#env,
-    });
-    const seconds = (performance.now() - start) / 1000;
-    const counts = readCallCounts(file);
-    const calls = [...counts.values()].reduce((sum, count) => sum + count, 0);
+    const times = await this.#stopwatch.time([...this.#command, ...args], this.#dir, this.#env);
+    const reading = readMeter(file);
+    const calls = [...reading.counts.values()].reduce((sum, count) => sum + count, 0);
     if (isUndone) {
       this.remove();
       renameSync(saved, this.#dir);
     }
-    return { seconds, calls, counts };
+    return { ...times, ...reading, calls };
   }
 
   remove(): void {
@@ -79,9 +79,21 @@ export class Job {
   }
 }
 
-export interface Sample {
-  readonly seconds: number;
+export interface Sample extends Times, MeterReading {
   readonly calls: number;
-  /** How often each PKCS#11 function was called. */
-  readonly counts: ReadonlyMap<string, number>;
+}
+
+/** The medians of several samples of one command. */
+export function typicalTimes(samples: readonly Sample[]): Record<string, number> {
+  const typical = (value: (sample: Sample) => number): number => round(median(samples.map(value)), 2);
+  return {
+    seconds: typical(({ seconds }) => seconds),
+    cpuSeconds: typical(({ cpuSeconds }) => cpuSeconds),
+    deviceSeconds: typical(({ deviceSeconds }) => deviceSeconds),
+    deviceShare: typical(({ deviceSeconds, seconds }) => deviceSeconds / seconds),
+    deviceCpuSeconds: typical(({ deviceCpuSeconds }) => deviceCpuSeconds),
+    deviceCpuShare: typical(({ deviceCpuSeconds, cpuSeconds }) => deviceCpuSeconds / cpuSeconds),
+    pairs: typical(({ counts }) => counts.get('C_GenerateKeyPair') ?? 0),
+    pairCpuSeconds: typical(({ pairCpuSeconds }) => pairCpuSeconds),
+  };
 }

@@ -1,40 +1,56 @@
-/** A PKCS#11 module that delays and counts the calls to SoftHSM: see metered-module.c. */
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+/** A PKCS#11 module that delays, counts and times the calls to SoftHSM: see metered-module.c. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { compiled } from './compile.ts';
 
-/** The benchmark runs from dist-bench/bench, and a test runs this file where it is. */
-export const inPackage = (path: string): string =>
-  fileURLToPath(new URL(`${import.meta.url.endsWith('.ts') ? '..' : '../..'}/${path}`, import.meta.url));
+/**
+ * Of the seeds 1 to 31, this one needs the median CPU time for an RSA-3072 pair, with the OpenSSL of Node.js 20.
+ * Another search for primes may have more or less luck with it.
+ */
+const TYPICAL_SEED = 1;
 
-const SOURCE = inPackage('bench/metered-module.c');
+const HEADER_BYTES = 16;
 const NAME_BYTES = 24;
-const ROW_BYTES = NAME_BYTES + 8;
+const ROW_BYTES = NAME_BYTES + 16;
 
 /** Returns the path of the module in `dir`, and compiles it first if necessary. */
 export function meteredModule(dir: string): string {
-  const library = join(dir, 'metered-module.so');
-  if (existsSync(library)) return library;
-  const flags = ['-shared', '-fPIC', '-O1', '-w', '-std=gnu17', `-DSOFTHSM_MODULE="${SOFTHSM_MODULE}"`];
-  try {
-    execFileSync('cc', [...flags, '-o', library, SOURCE, '-ldl'], { stdio: 'pipe' });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    throw new Error('This case needs a C compiler (apt-get install gcc libc6-dev)', { cause: error });
-  }
-  return library;
+  const flags = ['-shared', '-fPIC', '-pthread', `-DSOFTHSM_MODULE="${SOFTHSM_MODULE}"`, '-ldl'];
+  return compiled('metered-module.c', join(dir, 'metered-module.so'), flags);
 }
 
-/** Returns how often each PKCS#11 function was called. Functions that were never called are left out. */
-export function readCallCounts(path: string): ReadonlyMap<string, number> {
-  const rows = readFileSync(path);
+/** The environment variables that the module needs. It writes its figures to `file`. */
+export function meterSettings(file: string, delayMs = 0): Record<string, string> {
+  return { CALL_COUNTS: file, CALL_DELAY_MS: String(delayMs), KEY_SEED: String(TYPICAL_SEED) };
+}
+
+export interface MeterReading {
+  /** How often each PKCS#11 function was called. Functions that were never called are left out. */
+  readonly counts: ReadonlyMap<string, number>;
+  /** The time during which at least one call was running. It is NaN if a process has ended within a call. */
+  readonly deviceSeconds: number;
+  readonly deviceCpuSeconds: number;
+  /** The part of `deviceCpuSeconds` that generated key pairs. */
+  readonly pairCpuSeconds: number;
+}
+
+export function readMeter(file: string): MeterReading {
+  const bytes = readFileSync(file);
+  const numberAt = (offset: number): number => Number(bytes.readBigUInt64LE(offset));
   const counts = new Map<string, number>();
-  for (let start = 0; start < rows.length; start += ROW_BYTES) {
-    const name = rows.toString('latin1', start, start + NAME_BYTES).replace(/\0+$/, '');
-    const count = Number(rows.readBigUInt64LE(start + NAME_BYTES));
+  const cpuSeconds = new Map<string, number>();
+  for (let start = HEADER_BYTES; start < bytes.length; start += ROW_BYTES) {
+    const name = bytes.toString('latin1', start, start + NAME_BYTES).replace(/\0+$/, '');
+    const count = numberAt(start + NAME_BYTES);
     if (count > 0) counts.set(name, count);
+    cpuSeconds.set(name, numberAt(start + NAME_BYTES + 8) / 1e9);
   }
-  return counts;
+  const [runningCalls, busyNs] = [numberAt(0), numberAt(8)];
+  return {
+    counts,
+    deviceSeconds: runningCalls === 0 ? busyNs / 1e9 : Number.NaN,
+    deviceCpuSeconds: [...cpuSeconds.values()].reduce((sum, seconds) => sum + seconds, 0),
+    pairCpuSeconds: cpuSeconds.get('C_GenerateKeyPair') ?? 0,
+  };
 }

@@ -1,51 +1,50 @@
 /** The time of the whole command `migrate`, with its survey, its plan and its check. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { runByHandLoop } from './by-hand-loop.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import { Job } from './metered-job.ts';
-import { inPackage, meteredModule } from './metered-module.ts';
+import { inPackage } from './compile.ts';
+import { Job, type Sample, typicalTimes } from './metered-job.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
+import { Stopwatch, type Times } from './stopwatch.ts';
 
-/** `migrate` on SoftHSM, against a shell loop that moves `loopKeys` keys, and against the playbook that it runs. */
-export async function migrateCases(options: CaseOptions & { readonly loopKeys: number }): Promise<CaseResult[]> {
-  const { keys, loopKeys, rounds, dir, progress } = options;
+/** `migrate` on SoftHSM, against a shell loop that moves `loopKeys` keys. */
+export async function migrateCase(
+  module: string,
+  { keys, loopKeys, rounds, dir, progress }: CaseOptions & { readonly loopKeys: number },
+): Promise<CaseResult> {
   const template = mkdtempSync(join(dir, 'migrate-'));
   makeSoftHsmTokens(template, keys);
-  const secondsOf = async (line: string): Promise<number> => {
-    const job = new Job(dir, { module: meteredModule(template), tokens: join(template, 'tokens') }, 0);
-    const { seconds } = await job.measure({ line });
-    job.remove();
-    return seconds;
-  };
-  const done: Readonly<Record<'loop' | 'migrate' | 'run', number>>[] = [];
+  const stopwatch = new Stopwatch(dirname(module));
+  const done: { readonly loop: Times; readonly migrate: Sample }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`migrate: round ${number} of ${rounds}, ${keys} keys`);
-    const loop = loopKeys / runByHandLoop(loopKeys, dir);
-    done.push({ loop, migrate: await secondsOf('migrate --yes'), run: await secondsOf('run to-hsm --yes') });
+    const loop = await runByHandLoop(loopKeys, dir, stopwatch);
+    const job = new Job(dir, { module, tokens: join(template, 'tokens') }, 0);
+    done.push({ loop, migrate: await job.measure({ line: 'migrate --yes' }) });
+    job.remove();
   }
-  const seconds = (of: 'loop' | 'migrate' | 'run'): number[] => done.map((each) => round(each[of], 1));
-  const common = { keysPerSecond: round(keys / median(done.map(({ migrate }) => migrate))), unit: 'times' } as const;
-  return [
-    caseResult({
-      ...common,
-      name: 'migrate',
-      ratio: median(done.map(({ loop, migrate }) => loop / loopKeys / (migrate / keys))),
-      goal: 4,
-      better: 'higher',
-      detail: { keys, seconds: seconds('migrate'), loopKeys, loopSeconds: seconds('loop') },
-    }),
-    caseResult({
-      ...common,
-      name: 'migrate-against-run',
-      ratio: median(done.map(({ migrate, run }) => migrate / run)),
-      goal: 1.5,
-      better: 'lower',
-      detail: { keys, seconds: seconds('migrate'), runSeconds: seconds('run') },
-    }),
-  ];
+  const ratiosOf = (time: keyof Times): number[] =>
+    done.map(({ loop, migrate }) => loop[time] / loopKeys / (migrate[time] / keys));
+  return caseResult({
+    name: 'migrate',
+    keysPerSecond: round(keys / median(done.map(({ migrate }) => migrate.seconds))),
+    ratio: median(ratiosOf('seconds')),
+    goal: 6,
+    better: 'higher',
+    unit: 'times',
+    detail: {
+      keys,
+      ratios: ratiosOf('seconds').map((ratio) => round(ratio, 2)),
+      cpuRatio: round(median(ratiosOf('cpuSeconds')), 2),
+      ...typicalTimes(done.map(({ migrate }) => migrate)),
+      loopKeys,
+      loopSeconds: round(median(done.map(({ loop }) => loop.seconds)), 2),
+      loopCpuSeconds: round(median(done.map(({ loop }) => loop.cpuSeconds)), 2),
+    },
+  });
 }
 
 /** How much longer `migrate` takes between simulated devices with `keys` keys than with a tenth of them. */

@@ -5,7 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import { Job, type JobCommand, type Sample } from './metered-job.ts';
+import { Job, type JobCommand, type Sample, typicalTimes } from './metered-job.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 const DELAY_MS = 5;
@@ -21,7 +21,7 @@ interface Command extends JobCommand {
 const COMMANDS: readonly Command[] = [
   { line: 'survey source --to target', name: 'network-survey', goal: 0.8 },
   { line: 'migrate --yes', name: 'network-whole-migrate', goal: 0.85, isForEveryRound: true, isUndone: true },
-  { line: 'run hsm-to-hsm --yes', name: 'network', goal: 0.85, isForEveryRound: true },
+  { line: 'run hsm-to-hsm --yes', name: 'network', goal: 0.85 },
   { line: 'verify', name: 'network-verify', goal: 0.8 },
   { line: 'check', name: 'network-check', goal: 0.8 },
   { line: 'migrate --yes', name: 'network-migrate', goal: 0.8 },
@@ -43,10 +43,7 @@ export async function networkCases(
   const samples = COMMANDS.map((): { readonly local: Sample; readonly remote: Sample }[] => []);
   for (let number = 1; number <= rounds; number += 1) {
     progress(`network: round ${number} of ${rounds}, ${keys} keys`);
-    // Both sides of a round do the same work for their RSA keys: see metered-module.c. A job copies the environment.
-    process.env.KEY_SEED = String(10 * number);
     const [local, remote] = [new Job(dir, { module, tokens }, 0), new Job(dir, { module, tokens }, DELAY_MS)];
-    delete process.env.KEY_SEED;
     for (const [at, command] of COMMANDS.entries())
       if (number === 1 || command.isForEveryRound)
         samples[at]?.push({ local: await local.measure(command), remote: await remote.measure(command) });
@@ -69,7 +66,8 @@ export async function networkCases(
         delayMs: DELAY_MS,
         calls: median(pairs.map(({ remote }) => remote.calls)),
         ratios: ratios.map((ratio) => round(ratio, 2)),
-        seconds: [round(secondsOf('local'), 2), round(secondsOf('remote'), 2)],
+        ...typicalTimes(pairs.map(({ remote }) => remote)),
+        secondsWithoutDelay: round(secondsOf('local'), 2),
       },
     });
   });

@@ -1,4 +1,6 @@
 /** The benchmark's command line. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 
 export interface BenchOptions {
@@ -6,17 +8,20 @@ export interface BenchOptions {
   readonly isQuick: boolean;
   /** Overrides the number of keys in the cases rsa-oaep-simulators and the cases for memory. */
   readonly keys: number | null;
+  /** The path of the command of an earlier release, which the case five-keys compares with. */
+  readonly baseline: string | null;
   readonly only: readonly string[];
 }
 
 export const usage = (
   cases: readonly string[],
-): string => `npm run bench -- [--json] [--quick] [--keys N] [--only CASE]…
+): string => `npm run bench -- [--json] [--quick] [--keys N] [--baseline DIR] [--only CASE]…
 
-  --json       one line of JSON on stdout
-  --quick      small counts, for CI: says that everything works, not how fast it is
-  --keys N     keys of rsa-oaep-simulators (default 6000) and of the cases for memory (100000)
-  --only CASE  only this case (repeatable); the cases for memory and for calls run only like this
+  --json          one line of JSON on stdout
+  --quick         small counts, for CI: says that everything works, not how fast it is
+  --keys N        keys of rsa-oaep-simulators (default 4000) and of the cases for memory (100000)
+  --baseline DIR  a built checkout of the commit 853354b1, which five-keys compares with
+  --only CASE     only this case (repeatable); kms-quota and the cases for memory and for calls run only like this
 
 The cases:
 ${cases.map((name) => `  ${name}\n`).join('')}`;
@@ -29,6 +34,7 @@ export function readOptions(args: readonly string[], cases: readonly string[]): 
       json: { type: 'boolean', default: false },
       quick: { type: 'boolean', default: false },
       keys: { type: 'string' },
+      baseline: { type: 'string' },
       only: { type: 'string', multiple: true, default: [] },
     },
   });
@@ -37,7 +43,11 @@ export function readOptions(args: readonly string[], cases: readonly string[]): 
   }
   const unknown = values.only.find((name) => !cases.includes(name));
   if (unknown !== undefined) throw new TypeError(`there is no case ${unknown}`);
+  const baseline = values.baseline === undefined ? null : resolve(values.baseline, 'dist/main.js');
+  if (baseline !== null && !existsSync(baseline))
+    throw new TypeError(`--baseline takes a built checkout, but ${baseline} does not exist`);
   return {
+    baseline,
     isJson: values.json,
     isQuick: values.quick,
     keys: values.keys === undefined ? null : Number(values.keys),

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
 import { SshHosts } from '../test/support/sshd.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import { meteredModule } from './metered-module.ts';
+import { meteredModule, meterSettings } from './metered-module.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
@@ -58,7 +58,7 @@ async function roundTrip(): Promise<number> {
 }
 
 /** Returns the seconds that the whole command takes. */
-async function timedRun(keys: number, isRemote: boolean, parentDir: string, seed: number): Promise<number> {
+async function timedRun(keys: number, isRemote: boolean, parentDir: string): Promise<number> {
   const dir = mkdtempSync(join(parentDir, 'other-host-'));
   const conf = makeSoftHsmTokens(join(dir, 'softhsm'), keys);
   const hosts = await SshHosts.start({ [HOST]: { SOFTHSM2_CONF: conf } });
@@ -78,8 +78,7 @@ async function timedRun(keys: number, isRemote: boolean, parentDir: string, seed
       target: { ...device, module: meteredModule(parentDir), token: 'target' },
     };
     writeFileSync(join(dir, 'devices.yaml'), JSON.stringify({ devices }), { mode: 0o600 });
-    // Both sides of a round do the same work for their RSA keys: see metered-module.c.
-    const meter = { KEY_SEED: String(10 * seed), CALL_DELAY_MS: '0', CALL_COUNTS: join(dir, 'calls') };
+    const meter = meterSettings(join(dir, 'calls'));
     const env = { ...process.env, ...meter, PATH: `${bin}${delimiter}${process.env.PATH}`, PIN: BENCH_PIN };
     const start = performance.now();
     const child = spawn(process.execPath, [MAIN, 'run', 'hsm-to-hsm', '--yes'], { cwd: dir, env, stdio: 'ignore' });
@@ -101,7 +100,7 @@ export async function otherHostCase({ keys, rounds, dir, progress }: CaseOptions
   const pairs: { readonly local: number; readonly remote: number }[] = [];
   for (let number = 1; number <= rounds; number += 1) {
     progress(`other-host: round ${number} of ${rounds}, ${keys} keys`);
-    pairs.push({ local: await timedRun(keys, false, dir, number), remote: await timedRun(keys, true, dir, number) });
+    pairs.push({ local: await timedRun(keys, false, dir), remote: await timedRun(keys, true, dir) });
   }
   const ratios = pairs.map(({ local, remote }) => remote / local);
   const seconds = [median(pairs.map(({ local }) => local)), median(pairs.map(({ remote }) => remote))] as const;

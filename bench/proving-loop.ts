@@ -1,5 +1,5 @@
 /**
- * A bare loop that does the work which no migration may leave out. It generates a wrapping key pair and destroys it at
+ * A simple loop that does the work which no migration may leave out. It generates a wrapping key pair and destroys it at
  * the end. For each key, it writes a durable intent, moves the key, reads all attributes back, compares the
  * fingerprints and writes the outcome. It makes one call at a time in one thread, and plans, looks up and retries
  * nothing.
@@ -155,7 +155,7 @@ async function logIn(module: Cryptoki, pin: string, label?: string): Promise<Sid
   throw new Error(`there is no token ${label}`);
 }
 
-/** Makes every call in this thread, as the bare loop does. Waiting for another thread is no necessary work. */
+/** Makes every call in this thread. Waiting for another thread is no necessary work. */
 const DIRECT_KOFFI = {
   ...koffi,
   decode: Object.assign((address: bigint, type: koffi.TypeObject) => {

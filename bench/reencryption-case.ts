@@ -1,12 +1,11 @@
 /**
- * `reencrypt-data` between two SoftHSM tokens, against two loops that make the same device calls for the same file.
- * Both run in one thread, straight on the module. The bare loop proves nothing. The proving loop also computes the four
- * digests that keyferry needs, and compares those of the content.
+ * `reencrypt-data` between two SoftHSM tokens, against a loop that makes the same device calls for the same file. The
+ * loop runs in one thread, straight on the module. It computes the four digests that keyferry needs, and compares those
+ * of the content.
  */
 import { execFile } from 'node:child_process';
 import { createCipheriv, createHash, randomBytes } from 'node:crypto';
 import { closeSync, fsyncSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync, writeSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -27,46 +26,38 @@ const LABEL = 'archive';
 type ReencryptionOptions = Omit<CaseOptions, 'keys'> & { readonly megabytes: number };
 
 /** The two sides alternate, because the machine's own speed changes. */
-export async function reencryptionCases(options: ReencryptionOptions): Promise<CaseResult[]> {
+export async function reencryptionCase(options: ReencryptionOptions): Promise<CaseResult> {
   const { megabytes, rounds, progress } = options;
   const dir = mkdtempSync(join(options.dir, 'reencryption-'));
   try {
     writeJob(dir, megabytes);
-    const loops = () => ({ bare: loopSeconds(dir, megabytes, false), proving: loopSeconds(dir, megabytes, true) });
-    const seconds: Readonly<Record<'bare' | 'proving' | 'run' | 'command', number>>[] = [];
-    let before = loops();
+    const seconds: Readonly<Record<'loop' | 'run' | 'command', number>>[] = [];
+    let before = loopSeconds(dir, megabytes);
     for (let number = 1; number <= rounds; number += 1) {
       progress(`reencryption: round ${number} of ${rounds}, ${megabytes} MB`);
       const own = await keyferrySeconds(dir);
-      const after = loops();
-      seconds.push({ ...own, bare: (before.bare + after.bare) / 2, proving: (before.proving + after.proving) / 2 });
+      const after = loopSeconds(dir, megabytes);
+      seconds.push({ ...own, loop: (before + after) / 2 });
       before = after;
     }
     const speedOf = (side: keyof (typeof seconds)[number]): number =>
       round(median(seconds.map((each) => megabytes / each[side])));
-    const against = (loop: 'bare' | 'proving', name: string, goal: number, more: CaseResult['detail']): CaseResult => {
-      const ratios = seconds.map((each) => each[loop] / each.run);
-      const speeds = { megabytes, mbPerSecond: speedOf('run'), loopMbPerSecond: speedOf(loop) };
-      const detail = { ...speeds, ratios: ratios.map((ratio) => round(ratio, 2)), ...more };
-      return caseResult({
-        name,
-        keysPerSecond: null,
-        ratio: median(ratios),
-        goal,
-        better: 'higher',
-        unit: 'share',
-        detail,
-      });
-    };
-    // The proving loop would have this ratio to the bare one if all cores shared its work evenly and at no cost.
-    const bestPossible = median(seconds.map(({ bare, proving }) => (availableParallelism() * bare) / proving));
-    return [
-      against('bare', 'reencryption', 0.8, {
-        bestPossible: round(bestPossible, 2),
+    const ratios = seconds.map(({ loop, run }) => loop / run);
+    return caseResult({
+      name: 'reencryption-proving',
+      keysPerSecond: null,
+      ratio: median(ratios),
+      goal: PROVING_GOAL,
+      better: 'higher',
+      unit: 'share',
+      detail: {
+        megabytes,
+        mbPerSecond: speedOf('run'),
         commandMbPerSecond: speedOf('command'),
-      }),
-      against('proving', 'reencryption-proving', PROVING_GOAL, {}),
-    ];
+        loopMbPerSecond: speedOf('loop'),
+        ratios: ratios.map((ratio) => round(ratio, 2)),
+      },
+    });
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
@@ -111,9 +102,9 @@ async function keyferrySeconds(dir: string): Promise<{ readonly run: number; rea
   return { run: (JSON.parse(stdout) as RunDocument).seconds, command };
 }
 
-function loopSeconds(dir: string, megabytes: number, isProving: boolean): number {
+function loopSeconds(dir: string, megabytes: number): number {
   const module = PlainModule.load(SOFTHSM_MODULE);
-  const path = join(dir, 'bare.bin');
+  const path = join(dir, 'loop.bin');
   const [file, result] = [openSync(join(dir, 'data.bin'), 'r'), openSync(path, 'w+')];
   /** Returns a function that takes the pieces of one file in their order, and reuses its output buffer. */
   const cbc = (call: 'C_Encrypt' | 'C_Decrypt', token: string): ((piece: Buffer) => Buffer) => {
@@ -136,12 +127,7 @@ function loopSeconds(dir: string, megabytes: number, isProving: boolean): number
   try {
     const [decrypt, encrypt] = [cbc('C_Decrypt', 'source'), cbc('C_Encrypt', 'target')];
     const readBack = cbc('C_Decrypt', 'target');
-    const [source, content, written, contentAgain] = [
-      digester(isProving),
-      digester(isProving),
-      digester(isProving),
-      digester(isProving),
-    ];
+    const [source, content, written, contentAgain] = [digester(), digester(), digester(), digester()];
     const start = performance.now();
     eachPiece(file, (piece) => writeSync(result, written.add(encrypt(content.add(decrypt(source.add(piece)))))));
     fsyncSync(result);
@@ -156,11 +142,11 @@ function loopSeconds(dir: string, megabytes: number, isProving: boolean): number
 }
 
 /** `add` returns its piece. */
-function digester(isUsed: boolean): { readonly add: (piece: Buffer) => Buffer; readonly end: () => string } {
+function digester(): { readonly add: (piece: Buffer) => Buffer; readonly end: () => string } {
   const digest = createHash('sha256');
   return {
     add: (piece) => {
-      if (isUsed) digest.update(piece);
+      digest.update(piece);
       return piece;
     },
     end: () => digest.digest('hex'),

@@ -11,12 +11,12 @@ export function jsonReport(cases: readonly CaseResult[], isQuick: boolean): stri
 export function tableReport(cases: readonly CaseResult[]): string {
   const rows = [
     ['case', 'keys/s', 'measured', 'goal', ''],
-    ...cases.map(({ name, keysPerSecond, ratio, goal, better, unit, isMet }) => [
+    ...cases.map(({ name, keysPerSecond, ratio, goal, better, unit, isMet, notMeasured }) => [
       name,
       keysPerSecond === null ? '' : String(keysPerSecond),
-      `${ratio} ${unit}`,
+      notMeasured === undefined ? `${ratio} ${unit}` : 'not measured',
       `${better === 'higher' ? '≥' : '≤'} ${goal}`,
-      isMet ? 'met' : 'not met',
+      notMeasured ?? (isMet ? 'met' : 'not met'),
     ]),
   ];
   const widths = [0, 1, 2, 3, 4].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));

@@ -18,7 +18,8 @@ const LIMIT_MINUTES = { speed: 10, memory: 120 };
 const INTERRUPTED = 130;
 
 const isMemoryCase = (name: string): boolean => name.endsWith('memory');
-const isSpeedCase = (name: string): boolean => !isMemoryCase(name) && !name.includes('calls');
+/** The other cases need no idle cores, and run only with `--only`. */
+const isSpeedCase = (name: string): boolean => !isMemoryCase(name) && !name.includes('calls') && name !== 'kms-quota';
 const progress = (text: string): void => void process.stderr.write(`${text}\n`);
 
 const interruption = new AbortController();
