@@ -8,7 +8,7 @@ import { compiled } from './compile.ts';
  * Of the seeds 1 to 31, this one needs the median CPU time for an RSA-3072 pair, with the OpenSSL of Node.js 20.
  * Another search for primes may have more or less luck with it.
  */
-const TYPICAL_SEED = 1;
+const TYPICAL_SEED = 5;
 
 const HEADER_BYTES = 16;
 const NAME_BYTES = 24;
