@@ -29,7 +29,7 @@ test('the metered module finds the same primes for every RSA pair, also in two t
   const module = new NativeCryptoki(new ModuleFunctions(koffi, meteredModule(dir), new RunningCalls()), undefined);
   makeSoftHsmTokens(dir, 0);
   await module.C_Initialize();
-  const [slot = 0] = await module.C_GetSlotList(true);
+  const [slot = 0n] = await module.C_GetSlotList(true);
   await module.C_Login(await module.C_OpenSession(slot), CKU_USER, BENCH_PIN);
   const newModulus = async (): Promise<Uint8Array | null | undefined> => {
     const session = await module.C_OpenSession(slot);
