@@ -1,5 +1,5 @@
 /**
- * A simple loop that does the work which no migration may leave out. It generates a wrapping key pair and destroys it at
+ * A loop that does the work which no migration may leave out. It generates a wrapping key pair and destroys it at
  * the end. For each key, it writes a durable intent, moves the key, reads all attributes back, compares the
  * fingerprints and writes the outcome. It makes one call at a time in one thread, and plans, looks up and retries
  * nothing.
