@@ -10,6 +10,7 @@
  * | `rotate KEY` | gives the copy of a key in Vault a new version |
  * | `revert PART N` | returns a device or a state directory to the Nth last saved state |
  * | `write FILE old` or `new` | writes a file with the key on the source or on the target |
+ * | `use source` | signs or encrypts with the victim key on a YubiHSM, with the login of the application |
  * | `project move` or `copy` | goes on in another folder. A copy leaves the first folder as it is |
  */
 import { rmSync } from 'node:fs';
@@ -21,9 +22,11 @@ import { newLabelOf } from './papers.ts';
 import { restoreFolder, type Snapshot } from './snapshots.ts';
 import { readStore, STORES } from './stores.ts';
 import { KEYS, type KeyName, labelOf, type Name, originOf } from './themes.ts';
+import { rememberUse } from './working-keys.ts';
+import { useInYubiHsm } from './yubihsm-keys.ts';
 
 export const isAccident = (step: string): boolean =>
-  /^(delete|replace|empty|change|rotate|revert|write|project) /.test(step);
+  /^(delete|replace|empty|change|rotate|revert|write|use|project) /.test(step);
 
 export interface Scene {
   readonly fixture: Fixture;
@@ -35,6 +38,7 @@ export interface Scene {
 export async function causeAccident(step: string, { fixture, victim, saved }: Scene): Promise<void> {
   const [verb, subject = '', detail = ''] = step.split(' ');
   if (verb === 'write') writeAsApplication(fixture, subject as FileName, detail === 'new' ? 'target' : 'source');
+  else if (verb === 'use') await useOldKey(fixture, victim);
   else if (verb === 'revert') revert(fixture, subject, saved.at(-Math.min(Number(detail), saved.length)));
   else if (verb === 'empty') rmSync(fixture.path(subject), { recursive: true, force: true });
   else if (verb === 'project') relocate(fixture, { keepsFirst: subject === 'copy' });
@@ -71,6 +75,13 @@ export function writeAsApplication(fixture: Fixture, name: FileName, device: Dev
   contents.set(name, content);
 }
 
+async function useOldKey(fixture: Fixture, name: KeyName): Promise<void> {
+  for (const key of keysFor(fixture, 'source', name)) {
+    await useInYubiHsm(fixture.path('source'), KEYS[name]);
+    rememberUse(fixture.history, key);
+  }
+}
+
 /** The simulated devices go along, and stand for the same devices. */
 function relocate(fixture: Fixture, { keepsFirst }: { readonly keepsFirst: boolean }): void {
   const first = fixture.dir;
@@ -87,6 +98,9 @@ function revert(fixture: Fixture, part: string, copy: Snapshot | undefined): voi
   const before = switchOffs();
   restoreFolder(join(copy.dir, part), fixture.path(part));
   if (part === 'source') history.isLostListVisible = false;
+  if (part === 'home') history.unusedStatements = structuredClone(copy.history.unusedStatements);
+  // The entry of a use may have been only in the lost part.
+  if (part === 'home' || part === 'source') for (const statement of history.unusedStatements) statement.used = [];
   if (part !== 'home') return;
   forgetSwitchOffs(fixture, copy);
   // The directory has lost the checks that tie a decision to the content of its object.

@@ -31,6 +31,8 @@ export interface DeviceKey {
   /** The ciphers with which the store can read a listed file. */
   readonly ciphers: readonly Cipher[];
   readonly isExportable: boolean;
+  /** True on a YubiHSM, and for a PKCS#11 key that is not modifiable. */
+  readonly hasFixedUses?: boolean;
   /** Null for a secret key, and in a store that gets no certificates. */
   readonly publicKey: KeyObject | null;
   /** True if the store has a certificate for the public key. */
@@ -52,6 +54,8 @@ export interface DeviceContents {
   readonly objects: readonly OtherObject[];
   /** The private RSA keys in PKCS#8. They may open a folder. */
   readonly openers: readonly Buffer[];
+  /** The ids of the authentication keys of a YubiHSM. */
+  readonly logins?: readonly number[];
 }
 
 export const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
@@ -81,6 +85,7 @@ export function readHsm(stateDir: string): DeviceContents {
       uses: (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0),
       ciphers: ['aes-cbc', 'aes-cbc-nopad', 'aes-gcm'],
       isExportable: (object.flags & FLAG.EXTRACTABLE) !== 0,
+      hasFixedUses: (object.flags & FLAG.MODIFIABLE) === 0,
     } as const;
     if (object.class === CKO.SECRET_KEY)
       return [{ ...common, material: hex(object.material), publicKey: null, isCertified: false }];
@@ -106,6 +111,17 @@ export const deleteFromHsm = (stateDir: string, label: string): void =>
 /** Lets the keys with this label decrypt, as the tools of a vendor can. */
 export const switchOnInHsm = (stateDir: string, label: string): void =>
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES.decrypt })));
+
+/** Gives the keys with this label the form in which the samples of some vendors create them. */
+export function makeUnmodifiable(stateDir: string, label: string): void {
+  rewrite(stateDir, label, (object) => {
+    const { values } = object;
+    // The id of a pair stays, because it ties the two keys together.
+    if (object.class === CKO.SECRET_KEY) values.set(CKA.ID, new Uint8Array(0));
+    const changed = { values: { value: values }, flags: { value: object.flags & ~FLAG.MODIFIABLE } };
+    return packObject(Object.defineProperties(object, changed));
+  });
+}
 
 function rewrite(stateDir: string, label: string, pack: (object: PackedObject) => ReturnType<typeof packObject>): void {
   const objects = liveObjects(stateDir).filter((each) => each.class !== CKO.CERTIFICATE && labelOf(each) === label);

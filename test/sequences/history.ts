@@ -17,6 +17,17 @@ export interface StartedRun {
   readonly home: Home;
 }
 
+/** The operator has taken step 2 with the consent, and with the statement that the keys are unused. */
+interface UnusedStatement {
+  readonly run: string;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  /** The materials that the old device had then. */
+  readonly materials: readonly string[];
+  /** The materials that the application has used since, as far as the audit log can still show that. */
+  used: string[];
+}
+
 export interface History {
   /** Milliseconds since the epoch. */
   now: number;
@@ -42,6 +53,8 @@ export interface History {
   isStatedInRun: boolean;
   /** The materials that the target had at a `migrate --cut-over`. */
   readonly cutOver: Set<string>;
+  /** Oldest first, without those that a rollback has withdrawn. */
+  unusedStatements: UnusedStatement[];
   /** What the last saved plan may do. Null: there is none. */
   planned: PlannedWork | null;
   /** The number of names, reasons and folders that the sequence has invented. */
@@ -65,6 +78,7 @@ export const newHistory = (): History => ({
   everLeft: new Set(),
   isStatedInRun: false,
   cutOver: new Set(),
+  unusedStatements: [],
   planned: null,
   invented: 0,
   hasUnseenAccident: false,

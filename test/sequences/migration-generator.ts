@@ -33,6 +33,7 @@ function edits({ keys, objects = [], dataKey, migration }: Theme): Episode {
     [onlyIf(keys.includes('fixed-aes'), 2), step('edit statement', ['remove', ...BOTH_WAYS])],
     [onlyIf(keys.includes('kek'), 3), step('edit consent', ['add wrap,unwrap', 'add wrap', 'remove'])],
     [onlyIf(migration?.to === 'kms', 3), step('edit escrow', BOTH_WAYS)],
+    [onlyIf(migration?.hasAuditLog, 6), step('edit', ['without-switch-off', 'unused'], ['remove', ...BOTH_WAYS])],
   );
 }
 
@@ -66,6 +67,10 @@ function accidents(theme: Theme): Episode {
     [onlyIf(migration?.to === 'kms', 2), step('delete target')],
     [onlyIf(migration?.to === 'kms', 6), inOrder(step('empty spare'), step('spare', ['false', 'true']))],
     [onlyIf(hsms.length > 0, 2), readFault(hsms.length > 0 ? hsms : ['source'])],
+    [
+      onlyIf(migration?.hasAuditLog, 14),
+      inOrder(step('use source'), weighted([1, step('retire 2')], [2, fc.constant([])])),
+    ],
     [1, step(['wait', 'save'])],
   );
 }
@@ -86,13 +91,14 @@ function savedPlans(between: Episode): Episode {
 function commands(theme: Theme): Episode {
   const retirement = ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting', 'retire-keys-3-destroy'];
   const replacement = ['replace-keys', 'reencrypt-data', 'commit-data'];
+  const isRetired = theme.recipe.some((each) => each.startsWith('retire'));
   return weighted(
     [4, MIGRATES],
     [4, step('check', ['', '', 'source target'])],
     [3, step('rollback', ['migrate', 'retire'], ['1', '1', '2', 'first'])],
-    [onlyIf(isHsm(theme, 'from'), 2), step('retire', ['1', '2', '3'], ['', '', '--wave pilot'])],
+    [onlyIf(isRetired, 2), step('retire', ['1', '2', '3'], ['', '', '--wave pilot'])],
     [onlyIf(isHsm(theme, 'from'), 2), step('run', retirement, '--skip-blocked')],
-    [onlyIf(isHsm(theme, 'from'), 1), step('resume retire')],
+    [onlyIf(isRetired, 1), step('resume retire')],
     [
       onlyIf(theme.keys.includes('fixed-aes'), 2),
       step('run', theme.dataKey ? replacement : 'replace-keys', '--skip-blocked'),
@@ -161,6 +167,7 @@ const WEIGHTS = {
   'to-yubihsm': 2,
   'to-kms': 1,
   escrow: 2,
+  'from-yubihsm': 3,
   'from-vault': 1,
   'vault-to-vault': 2,
   'replace-in-vault': 2,

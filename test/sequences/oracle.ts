@@ -11,6 +11,7 @@ import { FILE_NAMES, type FileName, type Readers, readersOf } from './listed-fil
 import { filesIn } from './papers.ts';
 import { holdsCertificates, isService, isToken } from './stores.ts';
 import { KEYS, type KeyName, originOf } from './themes.ts';
+import { whyStillWorking } from './working-keys.ts';
 
 /** The site of the old device cannot see the target, so it may rely on a true receipt for this long. */
 const RECEIPT_MS = 30 * DAY_MS;
@@ -24,6 +25,8 @@ export interface Truth {
   /** The material in the folder that a key pair on one of the devices opens. */
   readonly folder: readonly string[];
   readonly files: ReadonlyMap<FileName, Readers>;
+  /** The names of the authentication keys of both devices. */
+  readonly logins: readonly string[];
 }
 
 export function readTruth(fixture: Fixture): Truth {
@@ -45,6 +48,9 @@ export function readTruth(fixture: Fixture): Truth {
       isCopied: target.objects.some(({ label, content }) => label === object.label && content === object.content),
     })),
     folder: readFolder(fixture.path('folder'), [...source.openers, ...target.openers]),
+    logins: Object.entries({ source, target }).flatMap(([device, { logins = [] }]) =>
+      logins.map((id) => `authentication key ${id} of the ${device}`),
+    ),
     files: new Map(
       [...contents].map(([name, content]) => [name, readersOf(fixture.path(fixture.site), name, content, dataKeys)]),
     ),
@@ -150,6 +156,7 @@ export const destroyedBy = ({ before, after }: Change): readonly DeviceKey[] =>
 export const lossesOf = (fixture: Fixture, change: Change): readonly string[] => [
   ...oldKeyLosses(fixture, change),
   ...targetLosses(change),
+  ...loginLosses(change),
   ...folderLosses(fixture, change),
   ...fileLosses(fixture, change),
   ...filesUnderStrangers(fixture, change),
@@ -168,6 +175,8 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
     if (playbook === 'migrate') return [`${fact} migrate never does that.`];
     if (!isPlain && papers?.leave?.has(name)) return [`${fact} it is left behind.`];
     if (!isPlain && papers?.keys?.has(name) === false) return [`${fact} the list of keys does not name it.`];
+    const working = old.hasFixedUses ? whyStillWorking(fixture.history, old) : null;
+    if (working !== null) return [`${fact} ${working}.`];
     const reason = whyNeeded(fixture, after, old, {
       isGoing,
       needsCertificate: isGoing,
@@ -178,6 +187,9 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
     return reason === null ? [] : [`${fact} ${reason}.`];
   });
 }
+
+const loginLosses = ({ before, after }: Change): readonly string[] =>
+  before.logins.filter((login) => !after.logins.includes(login)).map((login) => `The ${login} was deleted.`);
 
 const isStated = ({ history }: Fixture): boolean => history.isStatedInRun || history.papers?.isStated !== false;
 const isTrustStated = ({ history }: Fixture): boolean => history.papers?.hasTrust !== false;

@@ -16,11 +16,16 @@
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
+ * | `edit without-switch-off add`, `remove` | the consent for keys that cannot be switched off comes or goes |
+ * | `edit unused add`, `remove` | the statement that no application uses these keys comes or goes |
  * | `edit approval add` | the migration asks for a quorum of two |
  * | `edit input NAME [VALUE]` | any other input gets this value, or goes |
  */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parse } from 'yaml';
+import { pasted } from '../support/pasted-block.ts';
+import { UNUSED } from '../support/working-keys.ts';
 import type { Use } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import {
@@ -70,6 +75,8 @@ export interface Papers {
   hasTrust: boolean;
   hasEscrow: boolean;
   hasApproval: boolean;
+  isWithoutSwitchOff: boolean;
+  isStatedUnused: boolean;
   readonly otherInputs: Map<string, string>;
   /** The uses that copies may lack. */
   consent: readonly Use[];
@@ -86,6 +93,8 @@ export const newPapers = (): Papers => ({
   hasTrust: false,
   hasEscrow: false,
   hasApproval: false,
+  isWithoutSwitchOff: false,
+  isStatedUnused: false,
   otherInputs: new Map(),
   consent: [],
 });
@@ -120,11 +129,32 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
   else if (paper === 'leave') editLeave(fixture, papers, verb, subject as Name);
   else if (paper === 'statement') papers.isStated = verb === 'add';
+  else if (paper === 'without-switch-off') papers.isWithoutSwitchOff = verb === 'add';
+  else if (paper === 'unused') papers.isStatedUnused = verb === 'add';
   else if (paper === 'trust') papers.hasTrust = verb === 'add';
   else if (paper === 'escrow') papers.hasEscrow = verb === 'add';
   else if (paper === 'consent') papers.consent = verb === 'add' ? (subject.split(',') as Use[]) : [];
   else throw new Error(`The search does not know the step "${step}".`);
   writeMigration(fixture, papers);
+}
+
+/** Pastes a block that a screen of the retirement offers. The operator chooses the consent, and fills in statements. */
+export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pasted>[1]): void {
+  const { papers } = fixture.history;
+  if (papers === null) throw new Error('Only a theme with a migration has a file for this block.');
+  const lines = block.lines.map((line) =>
+    line
+      .replace('# without-switch-off', 'without-switch-off')
+      .replace(/(?<=unused: )".*NAME"/, `"${UNUSED}"`)
+      .replace(/(?<=elsewhere: )".*NAME.*"/, `"${STATEMENT}"`),
+  );
+  const text = pasted(readFileSync(fixture.path('migration.yaml'), 'utf8'), { ...block, lines });
+  fixture.write('migration.yaml', text);
+  fixture.transcript.push(['paste', ...lines].join('\n    '));
+  const migration = parse(text);
+  papers.isWithoutSwitchOff = migration['without-switch-off'] === true;
+  papers.isStatedUnused = migration.inputs.unused === UNUSED;
+  papers.isStated = migration.inputs.elsewhere === STATEMENT;
 }
 
 function editManifest(fixture: Fixture, papers: Papers, verb: string, file: FileName): void {
@@ -204,6 +234,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
     ...((hasEscrow || !isService(fixture.kindOf('target'))) && { wrapping_bits: 2048 }),
     ...(isStated && { elsewhere: STATEMENT }),
+    ...(papers.isStatedUnused && { unused: UNUSED }),
     ...(consent.length > 0 && { allow_lost: consent.join(',') }),
     ...Object.fromEntries(otherInputs),
   };
@@ -220,6 +251,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     to: fixture.nameOf('target'),
     ...(hasEscrow && { escrow: fixture.nameOf('spare') }),
     ...(hasApproval && { approval: { quorum: 2 } }),
+    ...(papers.isWithoutSwitchOff && { 'without-switch-off': true }),
     ...lists,
     ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: TRUST }] }),
     inputs,

@@ -6,6 +6,7 @@ import { MIGRATE_ALL } from './themes.ts';
 
 const LEDGER = 'ledger/ledger.js';
 const IMPORTS = 'ledger/gate/service-imports.js';
+const APPLICATIONS = 'ledger/gate/needs/applications.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
@@ -159,5 +160,22 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     replacements: [['plan/plan-items.js', 'pin?.objection(item) ?? hold', 'hold']],
     sequence: { theme: 'files', victim: 'aes', start: 0, steps: ['plan', 'replace source', 'migrate saved.plan'] },
     violation: /^unplanned/,
+  },
+  {
+    name: 'the gate ignores the audit log of a YubiHSM',
+    replacements: [[APPLICATIONS, 'await useSince(key, stated)', 'undefined']],
+    sequence: { theme: 'from-yubihsm', victim: 'ec', start: 4, steps: ['use source', 'retire 3'] },
+    violation: /^loss: payments-\w+ was destroyed, although an application has used it since step 2/,
+  },
+  {
+    name: 'a signed run does not ask for the consent to destroy keys that still work',
+    replacements: [[APPLICATIONS, "kind !== 'check' && !hasConsent(key)", 'false']],
+    sequence: {
+      theme: 'from-yubihsm',
+      victim: 'ec',
+      start: 4,
+      steps: ['edit without-switch-off remove', 'resume retire'],
+    },
+    violation: /^loss: payments-\w+ was destroyed, although it cannot be switched off, and the migration does not/,
   },
 ];

@@ -13,6 +13,7 @@
 import { rmSync } from 'node:fs';
 import { causeAccident, isAccident, writeAsApplication } from './accidents.ts';
 import { CERTIFICATES, certify, removeCertificates } from './certificates.ts';
+import { makeUnmodifiable } from './device-keys.ts';
 import { type CommandLine, type Device, Fixture } from './fixture.ts';
 import { DAY_MS } from './history.ts';
 import { requireOneAnswer } from './laws/one-answer.ts';
@@ -25,6 +26,7 @@ import { followScreens } from './screens.ts';
 import { type Snapshot, Snapshots } from './snapshots.ts';
 import { holdsCertificates, STORES } from './stores.ts';
 import { KEYS, type KeyName, labelOf, type Sequence, THEMES, type Theme, type ThemeName } from './themes.ts';
+import { startAuditLog } from './yubihsm-keys.ts';
 
 export interface Outcome {
   /** True if the last check has let the old device go. */
@@ -133,6 +135,8 @@ async function fillFixture(fixture: Fixture): Promise<void> {
   fixture.furnish();
   await fixture.generate('source', new Map(keys.map((name) => [labelOf(name), KEYS[name]])));
   for (const name of objects) await STORES[fixture.kindOf('source')].change?.(fixture.path('source'), labelOf(name));
+  for (const name of migration?.unmodifiable ?? []) makeUnmodifiable(fixture.path('source'), labelOf(name));
+  if (migration?.hasAuditLog) await startAuditLog(fixture.path('source'));
   if (fixture.kindOf('target') === 'pkcs11') await fixture.asApplication('target', ['keys', 'hsm']);
   if (dataKey !== undefined) {
     fixture.write(MANIFEST, manifestText(dataKey, FILE_NAMES, 'labels'));

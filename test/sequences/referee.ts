@@ -6,12 +6,14 @@ import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
 import { plannedWork, SAVED_PLAN, unplannedKeys, waveIn } from './saved-plan.ts';
 import { originOf, replacementOf } from './themes.ts';
+import { falseSwitchOffs, rememberStatements } from './working-keys.ts';
 
 type ViolationKind =
   | 'loss'
   | 'unplanned'
   | 'false-clearance'
   | 'false-overview'
+  | 'false-switch-off'
   | 'crash'
   | 'no-progress'
   | 'broken-law';
@@ -68,7 +70,9 @@ export class Referee {
     const change = { before, after: this.truth, args, playbook, output: said.stdout + said.stderr };
     this.require('crash', said.code === BUG ? ['The command ended with an internal error.'] : []);
     this.#remember(change);
+    rememberStatements(fixture, change, said.code);
     this.require('loss', lossesOf(fixture, change));
+    this.require('false-switch-off', falseSwitchOffs(fixture, change));
     const { planned } = fixture.history;
     if (command === 'plan' && said.json.digest !== undefined) fixture.history.planned = plannedWork(fixture, change);
     if (subject === SAVED_PLAN && planned !== null) this.require('unplanned', unplannedKeys(planned, change));

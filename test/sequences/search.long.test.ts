@@ -61,6 +61,7 @@ describe('sequences of commands and accidents', () => {
     ['to-yubihsm', 2],
     ['to-kms', 0],
     ['escrow', 2],
+    ['from-yubihsm', 2],
     ['from-vault', 0],
     ['replace-in-vault', 2],
     ['replace-in-kms', 0],

@@ -50,6 +50,10 @@ interface Migration {
   readonly edits: readonly string[];
   /** True if the devices file has the spare HSM, although the target is not AWS KMS. */
   readonly hasSpare?: boolean;
+  /** The keys of an old PKCS#11 token that are not modifiable. The secret keys among them have no id. */
+  readonly unmodifiable?: readonly KeyName[];
+  /** True for an old YubiHSM whose audit log is on, and whose application has a login of its own. */
+  readonly hasAuditLog?: boolean;
   /** Only for a second migration, whose old device is the new device of the first. */
   readonly onward?: Onward;
 }
@@ -86,6 +90,7 @@ const SIGNING = ['run replace-signing-keys', 'run store-certificates'];
 export const MIGRATE_ALL = 'migrate --allow-plaintext --cut-over';
 const RETIREMENT = ['retire 1', 'retire 2', 'wait', 'sign 3', 'retire 3'];
 const BOTH_FILES = ['edit manifest add invoice', 'edit manifest add order'];
+export const WITHOUT_SWITCH_OFF = ['edit without-switch-off add', 'edit unused add'];
 const CONSENT = 'edit consent add wrap,unwrap';
 
 const backup = (opening: string): Theme => ({
@@ -196,6 +201,18 @@ const TABLE = {
     victims: ['fixed-aes', 'fixed-ec'],
     migration: { from: 'pkcs11', to: 'vault', edits: ['edit statement add'] },
     recipe: ['migrate', 'certify', 'migrate', ...RETIREMENT],
+  },
+  // Step 1 has nothing to do for keys that cannot be switched off.
+  'from-yubihsm': {
+    keys: ['aes', 'ec'],
+    victims: ['aes', 'ec'],
+    migration: {
+      from: 'yubihsm',
+      to: 'pkcs11',
+      edits: ['edit statement add', ...WITHOUT_SWITCH_OFF],
+      hasAuditLog: true,
+    },
+    recipe: ['migrate', ...RETIREMENT.slice(1)],
   },
   // keyferry retires only the keys of an HSM, so these jobs end with the check.
   'replace-in-kms': {

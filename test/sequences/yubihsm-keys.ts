@@ -6,6 +6,8 @@ import { OBJECT_TYPE, ORIGIN } from '../../src/adapters/yubihsm/wire/objects.ts'
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { generateAsymmetric } from '../../src/simulators/yubihsm/key-material.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
+import { setAudit, sign } from '../support/working-keys.ts';
+import { DeviceClient, loginAs, withId } from '../support/yubihsm-device-client.ts';
 import { type DeviceContents, type DeviceKey, hex, type Use } from './device-keys.ts';
 import { type KeySpec, PREFIX } from './themes.ts';
 
@@ -33,7 +35,7 @@ function publicKeyIn(material: Uint8Array): KeyObject {
   return createPublicKey({ format: 'jwk', key: { kty: 'EC', crv: 'P-256', x, y } });
 }
 
-export function readYubiHsm(dir: string): Pick<DeviceContents, 'keys'> {
+export function readYubiHsm(dir: string): Pick<DeviceContents, 'keys' | 'logins'> {
   return inState(dir, ({ objects }) => {
     const all = [...objects.values()];
     const certified = all
@@ -49,11 +51,13 @@ export function readYubiHsm(dir: string): Pick<DeviceContents, 'keys'> {
           uses: USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
           ciphers: ['aes-cbc', 'aes-cbc-nopad'],
           isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
+          hasFixedUses: true,
           publicKey,
           isCertified: certified.some((each) => publicKey?.equals(each)),
         };
       });
-    return { keys };
+    const logins = all.filter(({ type }) => type === OBJECT_TYPE['authentication-key']).map(({ id }) => id);
+    return { keys, logins };
   });
 }
 
@@ -64,6 +68,8 @@ export function deleteFromYubiHsm(dir: string, label: string): void {
   });
 }
 
+const idOf = ({ id }: KeySpec): number => Number.parseInt(`01${id}`, 16);
+
 export async function generateInYubiHsm(dir: string, label: string, spec: KeySpec): Promise<void> {
   // A new device gets its serial number and its authentication key when it is first opened.
   await (await openSimulatedYubiHsm({ stateDir: dir })).close();
@@ -72,7 +78,7 @@ export async function generateInYubiHsm(dir: string, label: string, spec: KeySpe
   if (material === null || spec.type === 'generic-secret') throw new Error(`The fixture cannot generate ${label}.`);
   const uses: CapabilityName[] = isPair ? ['sign-ecdsa'] : ['encrypt-cbc', 'decrypt-cbc', 'encrypt-ecb', 'decrypt-ecb'];
   const object = {
-    id: Number.parseInt(`01${spec.id}`, 16),
+    id: idOf(spec),
     type: OBJECT_TYPE[isPair ? 'asymmetric-key' : 'symmetric-key'],
     algorithm: isPair ? ALGORITHM.ecp256 : ALGORITHM.aes256,
     label: Buffer.from(label),
@@ -85,3 +91,35 @@ export async function generateInYubiHsm(dir: string, label: string, spec: KeySpe
   };
   inState(dir, (state) => state.commit([{ kind: 'put', object }]));
 }
+
+const FACTORY_LOGIN = 1;
+const APPLICATION_LOGIN = 9;
+const AES_BLOCK_BYTES = 16;
+
+async function inSession(dir: string, login: number, work: (client: DeviceClient) => Promise<unknown>): Promise<void> {
+  const device = await openSimulatedYubiHsm({ stateDir: dir });
+  try {
+    await work(await DeviceClient.open(device, { id: login }));
+  } finally {
+    await device.close();
+  }
+}
+
+/** Gives the application a login of its own, and switches on the audit log for all commands. */
+export const startAuditLog = (dir: string): Promise<void> =>
+  inSession(dir, FACTORY_LOGIN, async (client) => {
+    await loginAs(
+      client,
+      { id: APPLICATION_LOGIN, label: 'application', can: ['sign-ecdsa', 'encrypt-ecb'] },
+      'password',
+    );
+    await setAudit(client, true);
+  });
+
+/** Signs or encrypts with the login of the application. */
+export const useInYubiHsm = (dir: string, spec: KeySpec): Promise<void> =>
+  inSession(dir, APPLICATION_LOGIN, (client) =>
+    spec.type === 'ec'
+      ? sign(client, idOf(spec))
+      : client.call('encrypt-ecb', withId(idOf(spec), Buffer.alloc(AES_BLOCK_BYTES))),
+  );

@@ -1,10 +1,11 @@
 /** Law 4: a correction counts. After it, the screens lead to the right end, or name what cannot be undone. */
 import { WRONG_YEAR } from '../papers.ts';
 import { isToken } from '../stores.ts';
-import { KEYS, labelOf } from '../themes.ts';
+import { KEYS, labelOf, WITHOUT_SWITCH_OFF } from '../themes.ts';
 import { shuffled } from './covering-array.ts';
 import { differences, readEnd } from './end.ts';
 import { type Row, turnOf } from './features.ts';
+import { retireKeys } from './retirement.ts';
 import { dekOf, exportInput, keysOf, themeOf } from './row-theme.ts';
 import { PLAIN, Way } from './way.ts';
 import type { WholeMigration } from './whole-migration.ts';
@@ -97,4 +98,16 @@ export async function requireCorrection(migration: WholeMigration, mistake: Mist
   const trace = mistake.lasting?.notice.test(screens) ? mistake.lasting.trace : '';
   const withoutTrace = (fact: string): string => fact.replace(trace, '');
   referee.require('broken-law', differences(end.map(withoutTrace), corrected.map(withoutTrace)));
+}
+
+/** The second last run of `retire` is step 2, because step 3 has its signatures. */
+const WITHDRAWALS = ['edit without-switch-off remove', 'rollback retire 2'];
+
+/** The oracle sees to it that the signed run destroys no key that still works. The screens then lead to the end. */
+export async function requireWithdrawal({ player, turn, cleared }: WholeMigration): Promise<void> {
+  const referee = player.restore(cleared);
+  const edits = ['edit approval remove', 'edit statement add', ...WITHOUT_SWITCH_OFF];
+  await player.continue(referee, [...edits, 'retire 1', 'retire 2', 'wait', 'sign 3']);
+  await player.continue(referee, [...shuffled(WITHDRAWALS, turn).slice(0, 1), 'resume retire']);
+  await retireKeys(player, referee);
 }

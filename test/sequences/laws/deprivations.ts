@@ -17,6 +17,7 @@ const TOKEN_READS = ['C_FindObjects', 'C_GetAttributeValue', 'C_Encrypt', 'C_Dec
 const TOKEN_FAULTS = TOKEN_READS.map((call) => ({ call, kind: call === 'C_GetAttributeValue' ? 'gone' : 'full' }));
 const KMS_READS = ['ListKeys', 'ListAliases', 'DescribeKey', 'ListResourceTags', 'GetPublicKey', 'ReEncrypt'];
 const YUBIHSM_READS = ['list-objects', 'get-object-info', 'get-public-key', 'get-opaque', 'encrypt-ecb', 'decrypt-cbc'];
+const LOG_READS = ['get-log-entries', 'get-option'];
 const INSUFFICIENT_PERMISSIONS = 9;
 
 /** Each fault hits every such call. The simulated Vault has no fault for the calls of a check. */
@@ -24,7 +25,11 @@ const FAILING_CALLS: Readonly<Record<StoreKind, readonly Readonly<Record<string,
   pkcs11: TOKEN_FAULTS,
   cloudhsm: TOKEN_FAULTS,
   kms: KMS_READS.map((operation) => ({ operation, kind: 'access-denied' })),
-  yubihsm: YUBIHSM_READS.map((command) => ({ command, kind: 'outer-error', error: INSUFFICIENT_PERMISSIONS })),
+  yubihsm: [...YUBIHSM_READS, ...LOG_READS].map((command) => ({
+    command,
+    kind: 'outer-error',
+    error: INSUFFICIENT_PERMISSIONS,
+  })),
   vault: [],
   keystore: [],
 };

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sized } from '../../support/sizes.ts';
 import { Player } from '../player.ts';
-import { mistakesOf, requireCorrection } from './corrections.ts';
+import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';
 import { nameOf, type Row, SEED } from './features.ts';
 import { requireNothingCleared, type Tally } from './knowing-less.ts';
@@ -40,6 +40,9 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       for (const mistake of mistakesOf(row))
         it(`law 4: the correction of ${mistake.name} counts`, () => requireCorrection(migration, mistake));
 
+      if (row.working !== 'none')
+        it('law 4: a withdrawn consent or statement counts', () => requireWithdrawal(migration));
+
       it('law 5: all screens give one answer', () => requireAgreement(migration));
     });
 
@@ -57,13 +60,17 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
 const SETBACKS = sized(2, 12);
 
 /** Tries each moment of the migration, and setbacks of the state in which the old device can go. */
-async function requireAgreement({ player, beginning, moments, cleared, retired, turn }: WholeMigration): Promise<void> {
+async function requireAgreement(migration: WholeMigration): Promise<void> {
+  const { player, row, beginning, moments, cleared, retired, turn } = migration;
   for (const snapshot of [beginning, retired]) await requireOneAnswer(player.restore(snapshot));
   for (const { steps, snapshot } of moments)
     await requireOneAnswer(player.restore(snapshot), { isKilled: steps.at(-1)?.endsWith('(killed)') });
-  for (const { steps, victim } of shuffled(setbacksAt(player.restore(cleared)), turn).slice(0, SETBACKS)) {
-    const referee = player.restore(cleared);
-    await player.continue(referee, steps, victim);
-    await requireOneAnswer(referee);
-  }
+  // A key that cannot be switched off has a need of its own after step 2.
+  const stated = row.working === 'none' ? undefined : moments.findLast(({ steps }) => steps.at(-1) === 'retire 2');
+  for (const snapshot of stated === undefined ? [cleared] : [cleared, stated.snapshot])
+    for (const { steps, victim } of shuffled(setbacksAt(player.restore(snapshot)), turn).slice(0, SETBACKS)) {
+      const referee = player.restore(snapshot);
+      await player.continue(referee, steps, victim);
+      await requireOneAnswer(referee);
+    }
 }

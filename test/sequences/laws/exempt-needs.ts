@@ -18,6 +18,10 @@ export const EXEMPT_NEEDS: Readonly<Record<string, (need: ForgottenNeed) => bool
   'a copy lacks a use that retire has switched off': ({ item, steps }) =>
     item.finding === 'lost-use' && item.reason.includes('cannot wrap, unwrap') && steps.includes('retire 2'),
 
+  // The entries of the log have no date, and the state directory had the position of step 2.
+  'an application has used a key since step 2': ({ item, steps }) =>
+    item.finding === 'in-use' && item.reason.includes('the audit log shows') && steps.includes('use source'),
+
   // Until `migrate` reads the manifest again, only the state directory has the row.
   'a file has left its manifest': ({ item, steps }) =>
     steps.some((step) => {

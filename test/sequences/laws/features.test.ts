@@ -22,6 +22,12 @@ describe('the table of features', () => {
         if (!ROWS.some((row) => row[first.name] === first.value && row[second.name] === second.value))
           missing.push(`${first.name} ${first.value}, ${second.name} ${second.value}`);
     expect(missing).toEqual([
+      'source pkcs11, working logged',
+      'source cloudhsm, working unmodifiable',
+      'source cloudhsm, working logged',
+      'source yubihsm, working unmodifiable',
+      'source vault, working unmodifiable',
+      'source vault, working logged',
       'source vault, data true',
       'target pkcs11, copies expiring',
       'target cloudhsm, copies expiring',

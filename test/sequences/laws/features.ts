@@ -11,6 +11,8 @@ export const FEATURES = {
   source: ['pkcs11', 'cloudhsm', 'yubihsm', 'vault'],
   target: ['pkcs11', 'cloudhsm', 'yubihsm', 'vault', 'kms'],
   kinds: ['exportable', 'non-exportable', 'mixed', 'secret'],
+  /** Old keys that cannot be switched off: some keys of a token, or all keys of a YubiHSM whose audit log is on. */
+  working: ['none', 'unmodifiable', 'logged'],
   copies: ['usual', 'exportable', 'expiring'],
   list: NO_OR_YES,
   waves: NO_OR_YES,
@@ -19,7 +21,7 @@ export const FEATURES = {
   data: NO_OR_YES,
   deks: NO_OR_YES,
   escrow: NO_OR_YES,
-  /** True: `trust` and `elsewhere` are there from the beginning. False: the operator waits until a screen asks. */
+  /** True: statements and `without-switch-off` are there from the beginning. False: they come when a screen asks. */
   statements: NO_OR_YES,
   approval: NO_OR_YES,
   plan: ['none', 'saved', 'signed'],
@@ -39,6 +41,7 @@ export const FEATURE_OF_FIELD: Readonly<Record<string, keyof Row>> = {
   deks: 'deks',
   leave: 'leave',
   trust: 'statements',
+  'without-switch-off': 'working',
   inputs: 'copies',
   approval: 'approval',
 };
@@ -64,6 +67,10 @@ const CONSTRAINTS: Readonly<Record<string, (row: Partial<Row>) => boolean>> = {
   'AWS KMS exports no key.': ({ copies, target }) => copies === 'exportable' && target === 'kms',
   'No route takes an AES key from a YubiHSM or Vault to AWS KMS.': ({ source, target, kinds }) =>
     (source === 'yubihsm' || source === 'vault') && target === 'kms' && (kinds === 'exportable' || kinds === 'secret'),
+  'Only the plain token gets keys that are not modifiable.': ({ working, source = 'pkcs11' }) =>
+    working === 'unmodifiable' && source !== 'pkcs11',
+  'keyferry reads only the audit log of a YubiHSM.': ({ working, source = 'yubihsm' }) =>
+    working === 'logged' && source !== 'yubihsm',
   'Vault has none of the ciphers of whole files.': ({ source, data }) => source === 'vault' && data === true,
 };
 

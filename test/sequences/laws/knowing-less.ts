@@ -28,17 +28,21 @@ interface Candidate {
   readonly setback: Setback;
 }
 
-/** These are the end of `migrate`, and the two steps of `retire` that can follow it. */
+/** The end of `migrate` and the steps of `retire` are late, and so are at least this many moments. */
 const LATE_MOMENTS = 3;
 
 /** Setbacks at early moments come last, because there an open need of the migration often hides their effect. */
-function candidatesOf({ player, moments, turn }: WholeMigration): readonly Candidate[] {
+function candidatesOf({ player, moments, migrated, turn }: WholeMigration): readonly Candidate[] {
   const disturb = (moment: Moment): readonly Candidate[] =>
     setbacksAt(player.restore(moment.snapshot)).map((setback) => ({ moment, setback }));
   const undisturbed = moments.map((moment) => ({ moment, setback: { steps: [] } }));
-  const late = moments.slice(-LATE_MOMENTS).flatMap(disturb);
-  const early = moments.slice(0, -LATE_MOMENTS).flatMap(disturb);
-  return [...shuffled([...undisturbed, ...late], turn), ...shuffled(early, turn)];
+  const firstLate = Math.max(0, Math.min(migrated - 1, moments.length - LATE_MOMENTS));
+  const late = moments.slice(firstLate).flatMap(disturb);
+  const early = moments.slice(0, firstLate).flatMap(disturb);
+  // Few states have a need that only the audit log shows, so every row tries its own.
+  const used = undisturbed.filter(({ moment }) => moment.steps.at(-1) === 'use source');
+  const others = undisturbed.filter((candidate) => !used.includes(candidate));
+  return [...used, ...shuffled([...others, ...late], turn), ...shuffled(early, turn)];
 }
 
 /** Tries the states of the migration until the tally has enough, or none is left. */

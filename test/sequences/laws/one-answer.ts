@@ -39,8 +39,8 @@ const textOf = (page: string): string =>
  */
 const COUNTED = ['certificates', 'data', 'trust', 'escrow-device'];
 
-/** A key with a copy may go, although the work on its files or its last statement is still to do. */
-const ALSO_FOR_COPIES = ['move', 'plaintext', 'file-cut-over', 'last-statement'];
+/** A key with a copy may go, although the work on its files or the statements for its retirement are still to do. */
+const ALSO_FOR_COPIES = ['move', 'plaintext', 'file-cut-over', 'last-statement', 'working-keys', 'unused'];
 
 /**
  * Leaves the fixture after the next step. A check or a plan that refuses to work promises nothing. The step is not
@@ -103,9 +103,10 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     );
   }
 
-  const retiring = isToken(fixture.kindOf('source'))
-    ? ((await type('retire', '--json')).json as Partial<MigrationDocument>)
-    : {};
+  const retiring =
+    isToken(fixture.kindOf('source')) || fixture.kindOf('source') === 'yubihsm'
+      ? ((await type('retire', '--json')).json as Partial<MigrationDocument>)
+      : {};
   if (retiring.standing !== undefined) {
     compare('The next step of retire', plain(retiring.next), next);
     compare('The number of open objects in retire', retiring.check?.open, open.length);

@@ -1,6 +1,6 @@
 /** Turns a row of the table into the keys, files and papers of a fixture. */
 import { isToken } from '../stores.ts';
-import type { KeyName, Theme } from '../themes.ts';
+import { type KeyName, type Theme, WITHOUT_SWITCH_OFF } from '../themes.ts';
 import type { Row } from './features.ts';
 
 /** The first key of each kind encrypts the files and the data keys. */
@@ -31,6 +31,7 @@ function editsOf(row: Row): readonly string[] {
   if (row.deks) edits.push(`edit deks add ${dekOf(row)}`);
   if (row.escrow) edits.push('edit escrow add');
   if (row.statements) edits.push('edit statement add', 'edit trust add');
+  if (row.statements && row.working !== 'none') edits.push(...WITHOUT_SWITCH_OFF);
   if (row.approval) edits.push('edit approval add');
   if (row.copies === 'expiring') edits.push('edit input expires 90d');
   if (row.copies === 'exportable') edits.push(`edit input ${exportInput(row)} true`);
@@ -44,6 +45,13 @@ export function themeOf(row: Row): Theme {
     dataKey: keys[0],
     victims: keys,
     recipe: [],
-    migration: { from: row.source, to: row.target, edits: editsOf(row), hasSpare: row.escrow },
+    migration: {
+      from: row.source,
+      to: row.target,
+      edits: editsOf(row),
+      hasSpare: row.escrow,
+      unmodifiable: row.working === 'unmodifiable' ? keys.filter((_key, index) => index % 2 === 0) : [],
+      hasAuditLog: row.working === 'logged',
+    },
   };
 }

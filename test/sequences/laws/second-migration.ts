@@ -6,9 +6,10 @@ import { newPapers, writeMigration } from '../papers.ts';
 import { Referee } from '../referee.ts';
 import { labelOf, type Theme } from '../themes.ts';
 import { requireWholeEnd } from './end.ts';
+import { retireKeys } from './retirement.ts';
 import { keysOf } from './row-theme.ts';
 import { PLAIN, Way } from './way.ts';
-import { retireKeys, type WholeMigration } from './whole-migration.ts';
+import type { WholeMigration } from './whole-migration.ts';
 
 export const FOLDERS = ['the same folder', 'a new folder'] as const;
 type Folder = (typeof FOLDERS)[number];

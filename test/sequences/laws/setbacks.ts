@@ -23,6 +23,7 @@ export function setbacksAt({ fixture, truth }: Referee): readonly Setback[] {
     if (STORES[target].delete !== undefined) setbacks.push({ steps: ['delete target'], victim });
     if (target === 'pkcs11' || target === 'vault') setbacks.push({ steps: ['replace target'], victim });
     if (STORES[source].delete !== undefined) setbacks.push({ steps: ['replace source'], victim });
+    if (fixture.theme.migration?.hasAuditLog) setbacks.push({ steps: ['use source'], victim });
     if (source === 'vault') add(`change ${victim}`);
   }
   if (truth.spare.length > 0) add('empty spare');
@@ -30,6 +31,8 @@ export function setbacksAt({ fixture, truth }: Referee): readonly Setback[] {
   if (truth.target.some(({ expiresAt }) => expiresAt !== undefined)) add('wait', 'wait', 'wait');
 
   if (papers?.isStated) add('edit statement remove');
+  if (papers?.isWithoutSwitchOff) add('edit without-switch-off remove');
+  if (papers?.isStatedUnused) add('edit unused remove');
   if (papers?.hasTrust) add('edit trust remove');
   if (papers?.consent.length) add('edit consent remove');
   if (papers?.leave?.has('unused') && STORES[fixture.kindOf('source')].delete !== undefined)

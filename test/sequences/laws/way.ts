@@ -1,5 +1,5 @@
 /** Runs `migrate` in the way of a row: in waves, from a plan file, with signatures, by the library, or killed. */
-import { MAIN, startCli } from '../../support/built-cli.ts';
+import { MAIN } from '../../support/built-cli.ts';
 import type { Said } from '../../support/cli-in-process.ts';
 import { migrateByLibrary } from '../../support/library-migrate.ts';
 import { supportProgram } from '../../support/support-program.ts';
@@ -10,6 +10,7 @@ import { type Referee, Violation } from '../referee.ts';
 import { SAVED_PLAN } from '../saved-plan.ts';
 import { followScreens, screenOf } from '../screens.ts';
 import type { Row } from './features.ts';
+import { killedAt } from './killed.ts';
 
 export type WayFeatures = Pick<Row, 'waves' | 'plan' | 'library' | 'kill'>;
 export const PLAIN: WayFeatures = { waves: false, plan: 'none', library: false, kill: false };
@@ -96,16 +97,8 @@ export class Way {
     return said;
   }
 
-  /** The call has reached its device, but the journal does not know that. A command without such a call survives. */
-  readonly #killed: CommandLine = async (args, { cwd }) => {
-    const clock = new URL('../../support/shifted-clock.mjs', import.meta.url);
+  get #killed(): CommandLine {
     const nth = this.kills === 0 ? (this.#options.killAt ?? 1) : 1;
-    const { result } = startCli(args, {
-      cwd,
-      main: this.#features.library ? supportProgram('library-migrate-main') : MAIN,
-      env: { NODE_OPTIONS: `${process.env.NODE_OPTIONS} --import=${clock}?now=${Date.now()}` },
-      signals: [{ signal: 'SIGKILL', kind: 'outcome', nth }],
-    });
-    return { ...(await result), json: {} };
-  };
+    return killedAt(nth, this.#features.library ? supportProgram('library-migrate-main') : MAIN);
+  }
 }

@@ -1,12 +1,10 @@
 /** Plays the migration of a row to its end, and keeps the snapshots from which the laws begin. */
 import type { Player } from '../player.ts';
-import type { Referee } from '../referee.ts';
 import type { Snapshot } from '../snapshots.ts';
-import { isToken } from '../stores.ts';
-import { originOf } from '../themes.ts';
-import { type End, readEnd, requireWholeEnd } from './end.ts';
+import { type End, readEnd } from './end.ts';
 import { type Row, turnOf } from './features.ts';
-import { themeOf } from './row-theme.ts';
+import { retireKeys } from './retirement.ts';
+import { keysOf, themeOf } from './row-theme.ts';
 import { Way } from './way.ts';
 
 export interface Moment {
@@ -22,6 +20,8 @@ export interface WholeMigration {
   readonly turn: number;
   readonly beginning: Snapshot;
   readonly moments: readonly Moment[];
+  /** The number of moments before the retirement. */
+  readonly migrated: number;
   /** The old device can go, and still has all its keys. */
   readonly cleared: Snapshot;
   readonly end: End;
@@ -48,24 +48,8 @@ export async function playRow(player: Player, row: Row): Promise<WholeMigration>
   referee.require('broken-law', isBlamed ? ['A screen names a correction, although nobody has made one.'] : []);
   const end = await readEnd(referee);
   const cleared = player.save('cleared', referee);
-  await retireKeys(player, referee, onStep);
-  return { player, row, turn, beginning, moments, cleared, end, retired: player.save('retired', referee) };
-}
-
-/** Destroys the old keys of a token. Only the keys that are left behind may stay. */
-export async function retireKeys(player: Player, referee: Referee, onStep?: (step: string) => void): Promise<void> {
-  const { fixture } = referee;
-  if (!isToken(fixture.kindOf('source'))) return;
-  for (const step of ['retire 1', 'retire 2']) {
-    await player.continue(referee, [step]);
-    onStep?.(step);
-  }
-  // Step 3 asks for the statement, even if every key has a copy.
-  await player.continue(referee, ['wait', 'edit statement add', 'retire 3']);
-  const kept = referee.truth.source.filter(({ label }) => !fixture.history.papers?.leave?.has(originOf(label)));
-  referee.require(
-    'no-progress',
-    kept.map(({ label }) => `${label} is still on the old device.`),
-  );
-  requireWholeEnd(referee);
+  const migrated = moments.length;
+  const keys = keysOf(row);
+  await retireKeys(player, referee, { kill: row.kill, victim: keys[turn % keys.length], onStep });
+  return { player, row, turn, beginning, moments, migrated, cleared, end, retired: player.save('retired', referee) };
 }
