@@ -82,13 +82,15 @@ export function* recordedObjects(
 
 /** Returns the keys of the migration that need nothing but their retirement. */
 export function settledKeys(ledger: Ledger, places: Places, migration: FollowedMigration): readonly KeyEntry[] {
-  const { old, choices } = migration;
-  const isChosen = ({ entry }: PlacedKey): boolean =>
-    choices.whyLeft(namedKey(entry)) === null && choices.waveOf(namedKey(entry)) !== undefined;
+  const serial = migration.old?.device.serial;
   return places.keys
-    .filter((key) => isUndecided(key, old?.device.serial) && isSettled(key, ledger, migration) && isChosen(key))
+    .filter((key) => isUndecided(key, serial) && isSettled(key, ledger, migration) && isChosen(key.entry, migration))
     .map(({ entry }) => entry);
 }
+
+/** False if the key is left behind, or if the list of keys does not name it. `retire` never takes such a key. */
+export const isChosen = (entry: KeyEntry, { choices }: FollowedMigration): boolean =>
+  choices.whyLeft(namedKey(entry)) === null && choices.waveOf(namedKey(entry)) !== undefined;
 
 const isUndecided = ({ entry }: PlacedKey, serial: string | undefined): boolean =>
   entry.locator.serial === serial && entry.destroyed === undefined && entry.decision === undefined;

@@ -12,6 +12,7 @@ import { findMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
 import { nextOfPlaybooks } from './next-command.ts';
+import { isChosen } from './open-objects.ts';
 import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
 import { endOfWaitingTime } from './retirement.ts';
 import { type Standing, standingOf } from './standing.ts';
@@ -80,8 +81,10 @@ export function overviewOf(runs: KnownRuns): Overview {
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
   const concerns = concernsOf(runs, places, standing);
   const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
+  const isKept = ({ entry }: PlacedKey): boolean =>
+    entry.locator.serial === migration?.old?.device.serial && !isChosen(entry, migration);
   const waitingTimeEnds = endOfWaitingTime(
-    places.keys.flatMap(({ entry, place }) => (place === 'needsAttention' ? [] : entry)),
+    places.keys.flatMap((key) => (key.place === 'needsAttention' || isKept(key) ? [] : key.entry)),
     days,
   );
   const simulated = [

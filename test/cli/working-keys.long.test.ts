@@ -186,6 +186,17 @@ describe('the consent and the statement', () => {
     expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
   });
 
+  test('a key that is left behind after step 2 has no end of its waiting time', async () => {
+    const fixture = await stated();
+    expect(await fixture.json(0, 'overview')).toHaveProperty('waitingTimeEnds');
+    fixture.write(
+      'leave.csv',
+      'label,by,reason\nbilling,Anna,it stays for the audit\nmail,Anna,it stays for the audit\n',
+    );
+    fixture.describe(`leave: leave.csv\n${WITHOUT_SWITCH_OFF}`);
+    expect(await fixture.json(0, 'overview')).not.toHaveProperty('waitingTimeEnds');
+  });
+
   test('the approvers sign that the keys have worked until now', async () => {
     const fixture = await stated();
     await fixture.retire(4, 3, '--skip-wait');
