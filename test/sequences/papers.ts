@@ -26,7 +26,6 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { pasted } from '../support/pasted-block.ts';
 import { UNUSED } from '../support/working-keys.ts';
-import type { Use } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import {
   DEK_MANIFEST,
@@ -78,8 +77,8 @@ export interface Papers {
   isWithoutSwitchOff: boolean;
   isStatedUnused: boolean;
   readonly otherInputs: Map<string, string>;
-  /** The uses that copies may lack. */
-  consent: readonly Use[];
+  /** The uses and restrictions that copies may lack. */
+  consent: readonly string[];
 }
 
 export const newPapers = (): Papers => ({
@@ -133,7 +132,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'unused') papers.isStatedUnused = verb === 'add';
   else if (paper === 'trust') papers.hasTrust = verb === 'add';
   else if (paper === 'escrow') papers.hasEscrow = verb === 'add';
-  else if (paper === 'consent') papers.consent = verb === 'add' ? (subject.split(',') as Use[]) : [];
+  else if (paper === 'consent') papers.consent = verb === 'add' ? subject.split(',') : [];
   else throw new Error(`The search does not know the step "${step}".`);
   writeMigration(fixture, papers);
 }

@@ -1,6 +1,6 @@
 /**
  * Follows the screens of `migrate` and `check` until the old device can go. The operator leaves behind only what the
- * target cannot hold, and consents only to the loss of uses that it does not have.
+ * target cannot hold, and consents only to the loss of uses and restrictions that it does not have.
  */
 import { rmSync } from 'node:fs';
 import type { Said } from '../support/cli-in-process.ts';
@@ -84,9 +84,9 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     const inputs = [...(papers?.otherInputs ?? [])].map(([name, value]) => `-i ${name}=${value}`);
     steps.push(['run', playbook, ...inputs, ...(papers?.keys ? ['--keys keys.csv'] : [])].join(' '));
   }
-  const [, uses] = /allow_lost: "((?:(?:un)?wrap,? ?)+)"/.exec(screen) ?? [];
-  if (uses !== undefined && !isToken(fixture.kindOf('target')))
-    steps.push(`edit consent add ${uses.replaceAll(' ', '')}`);
+  const losses = (screen.match(ALLOWED_LOSSES) ?? []).flatMap((list) => list.split(/, ?/));
+  if (losses.length > 0 && !isToken(fixture.kindOf('target')))
+    steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), ...losses])].join()}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
   if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
@@ -105,6 +105,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 }
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
+const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_IN_THE_WAY =
   /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not (?:a CSR|the public key))/g;

@@ -4,9 +4,9 @@ import { ROWS } from './features.ts';
 
 const MIN_STATES = 30;
 
-// Data keys and the imports into AWS KMS have the most needs. Kills and a third device would double the time.
-const quickRows = ROWS.filter(({ kill, escrow }) => !kill && !escrow);
-const withDeks = quickRows.filter(({ target, deks }) => deks && target !== 'kms');
-const toKms = quickRows.filter(({ target }) => target === 'kms');
+// Data keys, the imports into AWS KMS and the audit log have the most needs. Kills would double the time.
+const quickRows = ROWS.filter(({ kill }) => !kill);
+const toKms = quickRows.filter(({ target, deks }) => deks && target === 'kms');
+const logged = quickRows.filter(({ working }) => working === 'logged');
 
-describeLaws([...withDeks.slice(0, 1), ...toKms.slice(0, 1)], MIN_STATES);
+describeLaws([...toKms.slice(0, 1), ...logged.slice(0, 1)], MIN_STATES);
