@@ -6,6 +6,7 @@
  */
 
 import type { KeyDevice } from '../device/adapter.ts';
+import { isPublicObject } from '../device/adapter.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
@@ -267,13 +268,19 @@ export class Ledger {
   }
 
   /**
-   * Returns the ids of the pairs on this device whose private keys were destroyed by a run. Their public keys and
-   * certificates stay there, and nobody has to move them: the gate has judged them together with the private key.
+   * Finds the public keys and certificates of the pairs on this device whose private keys were destroyed by a run. They
+   * stay there, and nobody has to move them: the gate has judged them together with the private key. Without an id, the
+   * label decides, unless a check has seen an object with that label which belongs to no key.
    */
-  destroyedPairs(serial: string): ReadonlySet<string> {
+  destroyedPairs(serial: string): IsOfPair {
     const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
-      destroyed !== undefined && locator.serial === serial && locator.class === 'private' && locator.id !== '';
-    return new Set([...this.keys()].filter(isDestroyedPair).map(({ locator }) => locator.id));
+      destroyed !== undefined && locator.serial === serial && locator.class === 'private';
+    const pairs = [...this.keys()].filter(isDestroyedPair).map(({ locator }) => locator);
+    const ids = new Set(pairs.map(({ id }) => id));
+    const labels = new Set(pairs.flatMap(({ id, label }) => (id === '' && label !== '' ? label : [])));
+    for (const { serial: place, object } of this.objects.values())
+      if (place === serial && object.id === '' && isPublicObject(object)) labels.delete(object.label);
+    return isNamedIn(ids, labels);
   }
 
   /**
@@ -427,3 +434,11 @@ export class Sightings {
 
 export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>
   [manifest, deks].filter((each) => each !== undefined);
+
+export type IsOfPair = (object: Pick<Locator, 'id' | 'label'>) => boolean;
+
+/** This is outside the class, because a closure there would keep the ledger in memory. */
+const isNamedIn =
+  (ids: ReadonlySet<string>, labels: ReadonlySet<string>): IsOfPair =>
+  ({ id, label }) =>
+    id === '' ? labels.has(label) : ids.has(id);

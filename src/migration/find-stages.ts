@@ -12,7 +12,7 @@ import { keptName } from '../keys/compact-record.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import type { IsOfPair, Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { listedName, objectIn } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -126,11 +126,11 @@ export async function findKeyStages(
 
 /** This is outside `findKeyStages`, because a closure there would keep the ledger in memory until the command ends. */
 const neededObjects =
-  (listed: FoundStages['listed'], leave: LeaveList | null, destroyed: ReadonlySet<string>): FoundStages['isNeeded'] =>
+  (listed: FoundStages['listed'], leave: LeaveList | null, isOfDestroyed: IsOfPair): FoundStages['isNeeded'] =>
   (object) =>
     listed?.has(listedName(object)) !== false &&
     !leave?.find(object) &&
-    (object.class === 'data' || !destroyed.has(object.id));
+    (object.class === 'data' || !isOfDestroyed(object));
 
 const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
 

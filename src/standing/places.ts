@@ -68,7 +68,7 @@ export function placesIn(ledger: Ledger): Places {
   const destroyed = new Map([...old.keys()].map((serial) => [serial, ledger.destroyedPairs(serial)]));
   const objects = [...ledger.objects.values()]
     .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))
-    .filter(({ serial, object }) => !isPublicObject(object) || destroyed.get(serial)?.has(object.id) !== true)
+    .filter(({ serial, object }) => !isPublicObject(object) || destroyed.get(serial)?.(object) !== true)
     .map(
       (entry): PlacedObject => ({
         entry,

@@ -26,7 +26,7 @@ import { Gate } from '../../ledger/gate/gate.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
 import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
+import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { addTo } from '../../lists-by-key.ts';
@@ -154,9 +154,9 @@ function* drained<Value>(values: Value[]): Iterable<Value> {
   for (let value = values.pop(); value !== undefined; value = values.pop()) yield value;
 }
 
-/** True for an object that counts beside the keys. `destroyed` has the ids of the pairs that runs have destroyed. */
-export const standsAlone = (object: OtherObject, ledger: Ledger, destroyed: ReadonlySet<string>): boolean =>
-  object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && destroyed.has(object.id));
+/** True for an object that counts beside the keys. */
+export const standsAlone = (object: OtherObject, ledger: Ledger, isOfDestroyed: IsOfPair): boolean =>
+  object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && isOfDestroyed(object));
 
 const WITH_SAMPLE = { keepsSample: true };
 
