@@ -224,8 +224,9 @@ describe('errors that only the run shows', () => {
 
   it('a day that passes during the import: the run asks again for whatever has expired', async () => {
     let refused = 0;
-    // Before these requests, KMS has returned nothing that can expire. After them, the run uses nothing of it.
-    for (let nth = 5; nth <= 15; nth += 1) {
+    let hasDayPassed = true;
+    // The day passes at each request in turn, until a run ends before it.
+    for (let nth = 1; hasDayPassed; nth += 1) {
       const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
       const before = keysOn(fixture, fixture.source);
       // KMS looks at its clock once for each request.
@@ -237,6 +238,7 @@ describe('errors that only the run shows', () => {
       refused += entries.filter(
         ({ entry }) => entry.kind === 'outcome' && entry.error?.code === 'import-parameters-expired',
       ).length;
+      hasDayPassed = looks >= nth;
       fixture.remove();
     }
     // The import, the random bytes and the proof each have a token.

@@ -83,14 +83,14 @@ function countTurns(): () => number {
   return () => turns;
 }
 
-test('few uses of a session wait for each other in a migration', async () => {
-  onTestFinished(() => void vi.restoreAllMocks());
+/** Returns the lengths of the chains in the plan of a migration, and in its run. */
+async function chainsOf(keys: number): Promise<{ plan: number; run: number }> {
   const entries = ['source', 'target'].map((name) => simulated(name, 'pkcs11', ', crypto-workers: 0'));
   const fixture = new MigrationFixture(entries.join(''));
-  await fixture.fill('pay-', 1);
+  await fixture.fill('pay-', keys);
   const turns = countTurns();
   await fixture.migrate(0, '--dry-run');
-  const untilPlanned = turns();
+  const plan = turns();
 
   // A run plans again if another test has begun or ended a run meanwhile, so only the rest of the command counts.
   const { perform } = Pkcs11Device.prototype;
@@ -100,8 +100,18 @@ test('few uses of a session wait for each other in a migration', async () => {
     return perform.call(this, call);
   });
   await fixture.migrate(0);
-  expect(untilPlanned).toBeGreaterThan(0);
-  expect(untilPlanned).toBeLessThanOrEqual(28);
-  // The command needs 38 turns alone, and one more if other runs have disturbed it.
-  expect(turns() - (untilFirstStep ?? 0)).toBeLessThanOrEqual(39);
+  vi.restoreAllMocks();
+  return { plan, run: turns() - (untilFirstStep ?? 0) };
+}
+
+test('the keys of a migration do not wait for each other', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const moreKeys = 20;
+  const one = await chainsOf(1);
+  const many = await chainsOf(1 + moreKeys);
+  // A loop that waits for each key would add at least one turn for each of them.
+  for (const part of ['plan', 'run'] as const) {
+    expect(one[part], part).toBeGreaterThan(0);
+    expect(many[part] - one[part], part).toBeLessThan(moreKeys);
+  }
 });

@@ -1,6 +1,6 @@
-/** Small buffers share the memory of a pool, so a search of that pool finds each one that was not wiped. */
+/** Keeps every buffer that is created while a keystore is read, and searches them for the key afterwards. */
 import { createPrivateKey, randomBytes } from 'node:crypto';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { readKeystore } from '../../../../src/adapters/keystore/read-keystore.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/keystore-files.ts';
 
@@ -17,6 +17,21 @@ files.write('encrypted.pem', files.openssl(`pkcs8 -topk8 -in ec.pem -passout pas
 files.write('key.jwk', JSON.stringify({ kty: 'oct', k }));
 files.write('wrong-length.jwk', JSON.stringify({ kty: 'oct', alg: 'A128GCM', k }));
 
+async function readAndSearch(name: string, secret: string): Promise<{ outcome: string; isKeyLeft: boolean }> {
+  const key = Buffer.from(secret, 'base64url');
+  const spies = (['from', 'alloc', 'allocUnsafe', 'concat'] as const).map((method) => vi.spyOn(Buffer, method));
+  try {
+    const outcome = await readKeystore(files.path(name), { store: PASSWORD, keys: [PASSWORD] }).then(
+      () => 'read',
+      () => 'refused',
+    );
+    const buffers = spies.flatMap(({ mock }) => mock.results.map(({ value }) => value));
+    return { outcome, isKeyLeft: buffers.some((buffer) => Buffer.isBuffer(buffer) && buffer.includes(key)) };
+  } finally {
+    vi.restoreAllMocks();
+  }
+}
+
 test.each([
   ['ec.pem', d, 'read'],
   ['encrypted.pem', d, 'read'],
@@ -25,23 +40,13 @@ test.each([
   ['key.jwk', k, 'read'],
   ['wrong-length.jwk', k, 'refused'],
 ])('no buffer keeps the key of %s', async (name, secret, outcome) => {
-  const needle = Buffer.alloc(32, secret, 'base64url');
-  const { poolSize } = Buffer;
-  try {
-    Buffer.poolSize = 2 ** 22;
-    const earlier = Buffer.from('a').buffer;
-    // Node.js creates a pool of the new size when the earlier one is full.
-    while (Buffer.allocUnsafe(2 ** 16).buffer === earlier);
-    const pool = Buffer.from(Buffer.from('a').buffer).fill(0);
-    const reading = readKeystore(files.path(name), { store: PASSWORD, keys: [PASSWORD] });
-    expect(
-      await reading.then(
-        () => 'read',
-        () => 'refused',
-      ),
-    ).toBe(outcome);
-    expect([Buffer.from('a').buffer === pool.buffer, pool.includes(needle)]).toEqual([true, false]);
-  } finally {
-    Buffer.poolSize = poolSize;
-  }
+  expect(await readAndSearch(name, secret)).toEqual({ outcome, isKeyLeft: false });
+});
+
+test.each([
+  ['plain.p12', d],
+  ['key.jwk', k],
+])('the search finds the key of %s if wiping has no effect', async (name, secret) => {
+  vi.spyOn(Buffer.prototype, 'fill').mockReturnThis();
+  expect(await readAndSearch(name, secret)).toEqual({ outcome: 'read', isKeyLeft: true });
 });
