@@ -3,6 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
 import { FileTimes } from './test/support/file-times.ts';
+import { OtherSuites } from './test/support/other-suites.ts';
 import { SlowestFirst } from './test/support/slowest-first.ts';
 
 const SRC = join(import.meta.dirname, 'src/');
@@ -24,13 +25,16 @@ const builtSource: Plugin = {
   },
 };
 
+const GLOBAL_SETUP = 'test/support/global-setup.ts';
+const TIMES = process.env.CI === undefined ? [] : [new FileTimes()];
+
 /** Runs once, whatever tests run. */
 export const once: ViteUserConfig['test'] = {
-  globalSetup: 'test/support/global-setup.ts',
+  globalSetup: [GLOBAL_SETUP, 'test/support/programs-setup.ts'],
   // Many tests wait for a lease, a time limit or a server, so two workers would not keep two cores busy.
   maxWorkers: 3,
   sequence: { sequencer: SlowestFirst },
-  ...(process.env.CI === undefined ? {} : { reporters: ['default', new FileTimes()] }),
+  reporters: ['default', ...TIMES],
 };
 
 /** What all test files need. */
@@ -53,33 +57,19 @@ export const shared: ViteUserConfig = {
   },
 };
 
-/** These load SoftHSM into their own process, and SoftHSM reads its configuration once in a process. */
-const WITH_SOFTHSM = ['test/**/*softhsm*.test.ts', 'test/unit/adapters/pkcs11/native/*.test.ts'];
-const NOT_HERE = [...configDefaults.exclude, 'test/**/*.long.test.ts', 'test/**/*.soak.test.ts'];
-
-const oneProcess: ViteUserConfig['test'] = {
-  ...shared.test,
-  name: 'one process',
-  // All files of a worker share its process and the loaded modules, which halves their time. A file must leave nothing
-  // behind.
-  isolate: false,
-  include: ['test/**/*.test.ts'],
-  exclude: [...NOT_HERE, ...WITH_SOFTHSM],
-};
-const ownProcess: ViteUserConfig['test'] = {
-  ...shared.test,
-  name: 'own process',
-  include: WITH_SOFTHSM,
-  exclude: NOT_HERE,
-};
-
-/** What `npm test` runs: everything but the long suites and the soak tests, which have their own configurations. */
+/** What `npm test` runs: short tests that need only Node.js. The files of the other suites have a suffix. */
 export default defineConfig({
+  ...shared,
   test: {
+    ...shared.test,
     ...once,
-    projects: [
-      { ...shared, test: oneProcess },
-      { ...shared, test: ownProcess },
-    ],
+    // This suite compiles no C.
+    globalSetup: GLOBAL_SETUP,
+    reporters: ['default', ...TIMES, new OtherSuites()],
+    // All files of a worker share its process and the loaded modules, which halves their time. A file must leave
+    // nothing behind.
+    isolate: false,
+    include: ['test/**/*.test.ts'],
+    exclude: [...configDefaults.exclude, 'test/**/*.{programs,long,soak}.test.ts'],
   },
 });

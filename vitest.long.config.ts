@@ -9,8 +9,8 @@ const IN_ONE_PROCESS = [
   'cli/{bad-secrets,certificate-limits,check,escrow,every-key-planned,evidence-of-migration,first-hour,follow-next}',
   'cli/{lost-uses,manifest-needs,migrate,migration,migration-page,missing-job,moved-project,new-names,project}',
   'cli/{real-list,screens,shared-keys,unlisted-classes,vendor-limits,verify,whole-migration,withdrawn-keys}',
-  'integration/{backup-versions,gate,handover-files,handover-material,kinds-of-keys,kms-second-migration}',
-  'integration/{lost-successor,new-manifest,result-proofs,routes,runbook,runbook-people}',
+  'integration/**/{backup-versions,gate,handover-files,handover-material,kinds-of-keys,kms-second-migration}',
+  'integration/**/{lost-successor,new-manifest,result-proofs,routes,runbook,runbook-people}',
   'recovery/{retire-keys,retirement-dead-ends,split-wrap-roles}',
   'gate/{explain,what-stays}',
   'playbook-runs',
@@ -31,7 +31,7 @@ const ownProcess: ViteUserConfig['test'] = {
 
 /**
  * What `npm run test:long` runs: runs that are killed or stopped at every write of their journal, hunts for secrets,
- * approvals and quotas that are waited for, all commands in the docs, and whatever else needs more than ten seconds.
+ * approvals and quotas that are waited for, all commands in the docs, and whatever else needs more than a few seconds.
  */
 export default defineConfig({
   test: {

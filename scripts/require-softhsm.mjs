@@ -1,7 +1,7 @@
 /**
- * Runs before the tests (`pretest`): what they need beyond npm's packages is there, or this ends with 1 and says what
- * to install. As root on Debian and its relatives it installs SoftHSM and the programs itself. Nothing is ever skipped:
- * a test run without SoftHSM would prove nothing about real PKCS#11 modules.
+ * `npm run programs` runs before every suite except `npm test`. If a program of the tests is missing, it ends with 1
+ * and says what to install. As root on Debian and its relatives it installs SoftHSM and the programs itself. Nothing is
+ * ever skipped: a test run without SoftHSM would prove nothing about real PKCS#11 modules.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';

@@ -99,7 +99,7 @@ export const PROGRAMS = [
   },
 ];
 
-/** Only test/modules/matrix.soak.test.ts needs these. `npm run pretest -- --modules` installs them. */
+/** Only test/modules/matrix.soak.test.ts needs these. `npm run programs -- --modules` installs them. */
 export const MODULE_PROGRAMS = [
   { places: libraries('pkcs11/libopencryptoki.so'), debianPackage: 'opencryptoki', service: 'pkcsslotd' },
   { places: ['/usr/bin/pkcs11proxyd'], debianPackage: 'caml-crush-server', service: 'caml-crush-server' },
@@ -115,7 +115,7 @@ export const MODULE_PROGRAMS = [
   { places: libraries('pkcs11/gnome-keyring-pkcs11.so'), debianPackage: 'gnome-keyring-pkcs11' },
 ].map((program) => ({ ...program, why: 'keys move between all PKCS#11 modules that Debian has' }));
 
-/** Only the soak tests in test/applications need these. `npm run pretest -- --applications` installs them. */
+/** Only the soak tests in test/applications need these. `npm run programs -- --applications` installs them. */
 export const APPLICATION_PROGRAMS = [
   { places: ['/usr/sbin/nginx'], debianPackage: 'nginx', service: 'nginx' },
   { places: ['/usr/sbin/keymgr'], debianPackage: 'knot', service: 'knot' },

@@ -253,7 +253,9 @@ describe('the text of the documentation', () => {
   });
 
   test('finds a description at the top of every helper of the tests', () => {
-    const helpers = readdirSync(join(ROOT, 'test/support')).filter((name) => name.includes('.'));
+    const helpers = readdirSync(join(ROOT, 'test/support'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+      name.includes('.'),
+    );
     expect(helpers.filter((name) => !/^(#!.*\n)?(\/\*|\/\/|"""|#)/.test(read(`test/support/${name}`)))).toEqual([]);
   });
 });

@@ -21,7 +21,7 @@ jobs:
     name: Everything holds (${{ matrix.runner }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
-    # .ci/run takes up to an hour on two cores. The rest is for the steps before it, and for a slow runner.
+    # .ci/run takes up to 45 minutes on two cores. The rest is for the steps before it, and for a slow runner.
     timeout-minutes: 75
     strategy:
       fail-fast: false
@@ -40,7 +40,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
-        run: npm ci && npm run pretest && chown -R node:node .
+        run: npm ci && npm run programs && chown -R node:node .
       - name: Run all checks without root
         run: runuser -u node -- bash .ci/run
 
@@ -67,7 +67,7 @@ jobs:
             npm run test:soak -- --exclude "test/modules/**" --exclude "test/applications/opendnssec*"
           '
       # .ci/run gives the current Node only the tests that depend on the version.
-      - name: Run npm test and three more long suites on the current Node without root
+      - name: Run npm test, test:programs and three more long suites on the current Node without root
         run: |
           runuser -u node -- bash -euo pipefail -c '
             work=$(mktemp -d)
@@ -75,6 +75,7 @@ jobs:
             require_program vault vault
             require_current_node
             on_current_node npm test
+            on_current_node npm run test:programs
             on_current_node npm run test:long -- \
               test/{integration/remote-devices,integration/second-computer,cli/overlapping-runs}.long.test.ts
           '
@@ -103,4 +104,4 @@ jobs:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
-      - run: npm ci && npm run pretest -- --modules && npm run test:soak -- test/modules test/applications/opendnssec
+      - run: npm ci && npm run programs -- --modules && npm run test:soak -- test/modules test/applications/opendnssec

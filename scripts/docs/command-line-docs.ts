@@ -32,7 +32,7 @@ A [run](../2-move/run.md) pauses when you press Ctrl-C or close its terminal. To
 to a file. \`keyferry resume\` continues a run that was paused or killed.
 `;
 
-/** The JSON fields of each command. test/cli/contract.test.ts compares them with the output of the commands. */
+/** The JSON fields of each command. test/cli/contract.programs.test.ts compares them with the real output. */
 const JSON_FIELDS: readonly (readonly [command: string, form: string])[] = [
   [
     'migrate, retire',

@@ -234,9 +234,9 @@ describe('keyferry rejects a devices file', () => {
     ],
     [
       'a command that fails',
-      '{ command: ["false"] }',
+      '{ command: [node, -e, "process.exit(1)"] }',
       'secret-unavailable',
-      /Device classic, pin: .*command false failed \(1\)/,
+      /Device classic, pin: .*command node failed \(1\)/,
     ],
     [
       'a prompt without a terminal',

@@ -1,9 +1,8 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
-import { CURVES } from '../../src/keys/key-record.ts';
 import { withJobs } from '../../src/session/project/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
-import { keyPairDetails, requestDetails } from './key-pair-details.ts';
+import { keyPairDetails } from './key-pair-details.ts';
 import { conformance } from './shipped-suite.ts';
 
 hsmDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), {
@@ -13,7 +12,6 @@ hsmDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), {
 });
 
 keyPairDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), ['rsa-aes-kwp-sha1', 'rsa-aes-kwp-sha256']);
-requestDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), ['rsa', ...CURVES]);
 conformance(
   'cloudhsm, simulated',
   await withJobs(cloudhsm),

@@ -2,7 +2,7 @@ import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { withJobs } from '../../src/session/project/registry.ts';
 import { openSimulated } from '../support/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
-import { keyPairDetails, requestDetails } from './key-pair-details.ts';
+import { keyPairDetails } from './key-pair-details.ts';
 import { conformance } from './shipped-suite.ts';
 
 const expectations = {
@@ -18,7 +18,6 @@ keyPairDetails('luna-classic, simulated', () => openSimulated(lunaClassic), ['rs
 keyPairDetails('luna-classic, simulated HA group', () => openSimulated(lunaClassic, { 'ha-members': 2 }), [
   'rsa-aes-kwp-sha1',
 ]);
-requestDetails('luna-classic, simulated', () => openSimulated(lunaClassic), ['rsa']);
 
 const SKIPPED = /Ed25519|private keys so that/;
 conformance('luna-classic, simulated', await withJobs(lunaClassic), () => openSimulated(lunaClassic), SKIPPED);

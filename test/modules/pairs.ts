@@ -1,7 +1,7 @@
 /** The pairs of modules, with the result that each key must have. migrate-pair.ts explains the letters. */
 import type { Pair } from './migrate-pair.ts';
 
-/** These need only the programs that `npm test` needs. */
+/** These need only the programs that `npm run test:programs` needs. */
 export const QUICK_PAIRS: readonly Pair[] = [['SoftHSM without OAEP', 'NSS 3.87', 'MMMMA', 'allow_weak=rsa-pkcs1']];
 
 export const PAIRS: readonly Pair[] = [

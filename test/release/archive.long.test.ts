@@ -151,7 +151,7 @@ test('the script refuses a used folder and uncommitted changes, and writes nothi
   expect(readdirSync(clone).filter((name) => name.startsWith('other'))).toEqual([]);
 });
 
-// In CI, tarball.test.ts shows that the bytes depend only on the files.
+// In CI, tarball.programs.test.ts shows that the bytes depend only on the files.
 soakTest('a build in another folder, by an account with other settings, has the same bytes', async () => {
   const other = join(dir, 'elsewhere/second');
   cloneTo(other);

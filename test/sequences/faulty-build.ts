@@ -18,7 +18,7 @@ export async function faultyBuild(replacements: readonly Replacement[]): Promise
   onTestFinished(() => rmSync(parent, { recursive: true, force: true }));
   // Node.js loads the files below a folder with this name without a transformation (see vitest.config.ts).
   const root = join(parent, 'dist');
-  mkdirSync(join(root, 'test/support'), { recursive: true });
+  mkdirSync(root);
   for (const name of ['node_modules', 'package.json', 'playbooks'])
     symlinkSync(join(REPOSITORY, name), join(root, name));
   cpSync(join(REPOSITORY, 'dist'), join(root, 'src'), { recursive: true });

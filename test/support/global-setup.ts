@@ -3,7 +3,7 @@
  * folder for temporary files that is deleted after them.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PROGRAMS } from './support-program.ts';
@@ -15,16 +15,31 @@ const TSC = join(ROOT, 'node_modules/.bin/tsc');
  * time.
  */
 const IN_MEMORY = '/dev/shm';
+const MIN_FREE_BYTES = 2 ** 30;
 
 export function setup(): () => void {
   // Errors in types are printed and do not stop the tests: the built files are written even so.
   spawnSync(TSC, ['-p', 'tsconfig.build.json'], { cwd: ROOT, stdio: 'inherit' });
   spawnSync(process.execPath, ['scripts/join-host.mjs'], { cwd: ROOT, stdio: 'inherit' });
-  const folder = mkdtempSync(join(existsSync(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'keyferry-tests-'));
+  const folder = mkdtempSync(join(isUsable(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'keyferry-tests-'));
   process.env.TMPDIR = folder;
   buildPrograms(join(folder, PROGRAMS));
-  buildStoredPrimes(folder);
   return () => rmSync(folder, { recursive: true, force: true });
+}
+
+/** Tests start programs from their folder. In a Docker container, /dev/shm forbids that and has only 64 MB. */
+function isUsable(folder: string): boolean {
+  const probe = join(folder, `keyferry-probe-${process.pid}`);
+  try {
+    writeFileSync(probe, '', { mode: 0o700 });
+    accessSync(probe, constants.X_OK);
+    const { bavail, bsize } = statfsSync(folder);
+    return bavail * bsize >= MIN_FREE_BYTES;
+  } catch {
+    return false;
+  } finally {
+    rmSync(probe, { force: true });
+  }
 }
 
 /**
@@ -41,10 +56,4 @@ function buildPrograms(folder: string): void {
   };
   for (const [name, target] of Object.entries(links)) symlinkSync(join(ROOT, target), join(folder, name));
   spawnSync(TSC, ['-p', 'tsconfig.support.json', '--outDir', folder], { cwd: ROOT, stdio: 'inherit' });
-}
-
-/** Compiles the addon that costly-crypto.mjs loads. The tests pass without it too, but they are slower. */
-function buildStoredPrimes(folder: string): void {
-  const files = ['-o', join(folder, 'stored-primes.node'), join(import.meta.dirname, 'stored-primes.c')];
-  spawnSync('cc', ['-shared', '-fPIC', `-DFOLDER="${folder}"`, ...files, '-l:libcrypto.so.3'], { stdio: 'inherit' });
 }

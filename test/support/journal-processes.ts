@@ -18,7 +18,7 @@ export interface JournalProcess {
 export const startJournalProcess = (command: 'hold' | 'forget' | 'append', dir: string): JournalProcess =>
   startProgram('journal-child', [command, dir]);
 
-/** Starts a program of this folder that prints lines. */
+/** Starts a program of test/support that prints lines. */
 export function startProgram(
   name: string,
   args: readonly string[],

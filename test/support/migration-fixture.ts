@@ -1,7 +1,6 @@
 /**
  * A folder with a migration, and the people around it: approvers, a certificate authority, and the owner of the data.
  */
-import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +10,7 @@ import type { MigrationDocument } from '../../src/report/documents.ts';
 import type { CliResult } from './built-cli.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { runCli } from './cli-in-process.ts';
+import { signFile } from './sign-file.ts';
 import { workbookOf } from './workbooks.ts';
 
 const APPROVERS = ['anna', 'bert'];
@@ -104,9 +104,7 @@ export class MigrationFixture {
     type Requests = { run: string; requests: { approver: string; file: string }[] };
     const { run, requests } = await this.json<Requests>(0, 'approval-request', ...plan, '--out', folder);
     for (const { approver, file } of requests) {
-      execFileSync('openssl', ['dgst', '-sha256', '-sign', `${approver}.key`, '-out', `${file}.sig`, file], {
-        cwd: this.dir,
-      });
+      signFile(this.dir, { key: `${approver}.key`, file, signature: `${file}.sig` });
       await this.json(0, 'approve', plan[0] ?? run, '--as', approver, '--signature', `${file}.sig`);
     }
   }

@@ -2,7 +2,6 @@
  * Creates folders in which the packaged playbooks run on simulated devices with the command line, and prepares
  * everything that the runs need.
  */
-import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -26,6 +25,7 @@ import { CertificateAuthority } from './certificate-authority.ts';
 import { runCli } from './cli-in-process.ts';
 import { EncryptedFiles } from './encrypted-files.ts';
 import { OfficerAtTerminal } from './quorum-officers.ts';
+import { signFile } from './sign-file.ts';
 
 export const PLAYBOOKS = join(REPOSITORY, 'playbooks');
 const files = readdirSync(PLAYBOOKS).filter((name) => name.endsWith('.yaml'));
@@ -110,7 +110,7 @@ export class PlaybookFixture {
     const [, toSign = ''] = /-out \S+ (\S+\.to-sign)/.exec(hint) ?? [];
     for (const signature of hint.match(/[^\s,()]+\.sig/g) ?? []) {
       const key = `quorum/${/\.([a-z0-9]+)\.sig$/.exec(signature)?.[1]}.key`;
-      execFileSync('openssl', ['dgst', '-sha256', '-sign', key, '-out', signature, toSign], { cwd: this.dir });
+      signFile(this.dir, { key, file: toSign, signature });
     }
   }
 
@@ -119,7 +119,7 @@ export class PlaybookFixture {
     for (const { approver, file } of requests as { approver: string; file: string }[]) {
       const signature = `quorum/${approver}.sig`;
       const key = `quorum/${approver}.key`;
-      execFileSync('openssl', ['dgst', '-sha256', '-sign', key, '-out', signature, file], { cwd: this.dir });
+      signFile(this.dir, { key, file, signature });
       await this.json('approve', String(run), '--as', approver, '--signature', signature);
     }
   }

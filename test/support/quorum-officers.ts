@@ -1,5 +1,4 @@
-/** Creates officers with their own keys. The openssl program makes their signatures, as in a real key ceremony. */
-import { execFileSync } from 'node:child_process';
+/** Creates officers with their own keys, who sign and type as in a key ceremony. */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +9,7 @@ import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { openCloudhsmCli } from '../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { aFixture, type Fixture } from './console-fixture.ts';
+import { signFile } from './sign-file.ts';
 
 export interface Ceremony {
   readonly folder: string;
@@ -19,10 +19,6 @@ export interface Ceremony {
   /** As the run tells the officer to. */
   sign(officer: string, data: string, signature: string): void;
 }
-
-const openssl = (...args: readonly string[]): void => {
-  execFileSync('openssl', args, { stdio: 'ignore' });
-};
 
 interface OfficerKeys {
   readonly privateKey: string;
@@ -59,8 +55,7 @@ export function aCeremony(names: readonly string[] = ['officer1', 'officer2', 'a
     folder,
     tokenFile: join(folder, 'user.token'),
     officers,
-    sign: (officer, data, signature) =>
-      openssl('dgst', '-sha256', '-sign', join(folder, `${officer}.key`), '-out', signature, data),
+    sign: (officer, file, signature) => signFile('.', { key: join(folder, `${officer}.key`), file, signature }),
   };
 }
 

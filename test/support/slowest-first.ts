@@ -7,7 +7,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** The ends of paths. `.ci/run` prints the time of each file: add a file that takes more than a minute. */
 const SLOWEST = [
   '.soak.test.ts',
-  '/odd-devices.test.ts',
   ...[
     'integration/workers',
     'recovery/crashes',

@@ -5,5 +5,5 @@ import { join } from 'node:path';
 /** The folder below the one for temporary files to which global-setup.ts compiles test/support. */
 export const PROGRAMS = 'programs';
 
-/** `name` is that of the file, without `.ts`. */
+/** `name` is the path of the file in test/support, without `.ts`. */
 export const supportProgram = (name: string): string => join(tmpdir(), PROGRAMS, 'test/support', `${name}.js`);

@@ -1,7 +1,7 @@
 /**
  * Measures the core: the modules that `migrate` loads, in all its processes, when it moves five keys between two
  * SoftHSM tokens. A security officer has to read them, so the list in core-modules.txt grows only with a reason.
- * `npx vitest run test/core.test.ts --update` writes the list. The test's annotation has the number of lines,
+ * `npm run test:programs -- test/core --update` writes the list. The test's annotation has the number of lines,
  * which `--reporter=verbose` shows.
  */
 import { execFileSync } from 'node:child_process';

@@ -98,7 +98,7 @@ describe('before a device is opened, its former device hosts', () => {
   const end = (process: RemoteProcess) =>
     endAbandoned('cluster', [process], (text) => notices.push(text), { selfEndMs: 100 });
   const aProcess = () => {
-    const child = spawn('sleep', ['60']);
+    const child = spawn(process.execPath, ['-e', 'setTimeout(() => {}, 60_000)']);
     onTestFinished(() => void child.kill('SIGKILL'));
     return { ...ownProcess(), ...processIdentityOf(child.pid ?? 0) };
   };

@@ -121,7 +121,7 @@ test('the host of a running engine keeps running', async () => {
 });
 
 test('an entry whose process id now belongs to another process kills nobody', async () => {
-  const bystander = noted(spawn('sleep', ['60']));
+  const bystander = noted(spawn(process.execPath, ['-e', 'setTimeout(() => {}, 60_000)']));
   await drive('wait');
   release();
   const path = join(home(), 'device-hosts', `${bystander}.json`);
