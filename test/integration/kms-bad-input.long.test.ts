@@ -226,10 +226,10 @@ describe('errors that only the run shows', () => {
     let refused = 0;
     let hasDayPassed = true;
     // The day passes at each request in turn, until a run ends before it.
-    for (let nth = 1; hasDayPassed; nth += 1) {
+    for (let nth = 1; hasDayPassed; nth += 2) {
       const fixture = await newKmsFixture('classic-to-kms', { aes: 1 });
       const before = keysOn(fixture, fixture.source);
-      // KMS looks at its clock once for each request.
+      // KMS looks at its clock twice for each request.
       let looks = 0;
       const clock = (): number => Date.now() + (++looks >= nth ? 25 * 3_600_000 : 0);
       const result = await runKmsRoute(fixture, { account: { service: { clock } } });
