@@ -10,9 +10,11 @@ import { ADAPTERS } from '../../support/adapters.ts';
 import { REPOSITORY } from '../../support/built-cli.ts';
 import { fakeDevice } from '../../support/fake-device.ts';
 
+const QUOTAS = { ...DEFAULT_QUOTAS, GetParametersForImport: 0.25 };
+
 const estimateOf = (verify: string, keys = 100, capabilities: Partial<Capabilities> = {}, share = 1) => {
   const playbook = loadPlaybook(join(REPOSITORY, 'playbooks/cloudhsm-to-kms.yaml'), ADAPTERS);
-  const account = fakeDevice({ role: 'account', capabilities: { rates: DEFAULT_QUOTAS, ...capabilities } }).bound;
+  const account = fakeDevice({ role: 'account', capabilities: { rates: QUOTAS, ...capabilities } }).bound;
   const inputs = { prefix: 'payments-', alias_prefix: 'alias/', verify };
   const fields: Record<string, string | number | boolean> = { class: 'secret', type: 'aes', bits: 256 };
   const scope = { inputs, steps: {}, key: { ref: null, field: (name: string) => fields[name] } };
