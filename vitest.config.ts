@@ -2,14 +2,14 @@ import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
-import { FileTimes } from './test/support/file-times.ts';
-import { OtherSuites } from './test/support/other-suites.ts';
-import { SlowestFirst } from './test/support/slowest-first.ts';
+import { FileTimes } from './test/support/runner/file-times.ts';
+import { OtherSuites } from './test/support/runner/other-suites.ts';
+import { SlowestFirst } from './test/support/runner/slowest-first.ts';
 
 const SRC = join(import.meta.dirname, 'src/');
 const DIST = join(import.meta.dirname, 'dist/');
-const COSTLY_CRYPTO = new URL('test/support/costly-crypto.mjs', import.meta.url);
-const QUICK_IMPORTS = new URL('test/support/quick-imports.mjs', import.meta.url);
+const COSTLY_CRYPTO = new URL('test/support/runner/costly-crypto.mjs', import.meta.url);
+const QUICK_IMPORTS = new URL('test/support/runner/quick-imports.mjs', import.meta.url);
 
 /**
  * Tests import `src/….ts` and get the built file, so they test what is published, and Node.js loads it without a
@@ -25,12 +25,12 @@ const builtSource: Plugin = {
   },
 };
 
-const GLOBAL_SETUP = 'test/support/global-setup.ts';
+const GLOBAL_SETUP = 'test/support/runner/global-setup.ts';
 const TIMES = process.env.CI === undefined ? [] : [new FileTimes()];
 
 /** Runs once, whatever tests run. */
 export const once: ViteUserConfig['test'] = {
-  globalSetup: [GLOBAL_SETUP, 'test/support/programs-setup.ts'],
+  globalSetup: [GLOBAL_SETUP, 'test/support/runner/programs-setup.ts'],
   // Many tests wait for a lease, a time limit or a server, so two workers would not keep two cores busy.
   maxWorkers: 3,
   sequence: { sequencer: SlowestFirst },
@@ -43,7 +43,11 @@ export const shared: ViteUserConfig = {
   test: {
     server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
-    setupFiles: [fileURLToPath(COSTLY_CRYPTO), 'test/support/extra-certificates.ts', 'test/support/property-seed.ts'],
+    setupFiles: [
+      fileURLToPath(COSTLY_CRYPTO),
+      'test/support/runner/extra-certificates.ts',
+      'test/support/runner/property-seed.ts',
+    ],
     unstubEnvs: true,
     env: {
       AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 import type { Stopwatch, Times } from './stopwatch.ts';
 

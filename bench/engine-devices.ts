@@ -8,7 +8,7 @@ import type { Pkcs11Profile } from '../src/adapters/pkcs11/profile.ts';
 import type { BoundDevice, DeviceSettings, KeyDevice, OpenContext } from '../src/device/adapter.ts';
 import { Secret } from '../src/keys/secret.ts';
 import { driverOf } from '../src/session/project/registry.ts';
-import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import type { EngineRequest } from './engine-messages.ts';
 import { BENCH_PIN } from './softhsm-tokens.ts';
 

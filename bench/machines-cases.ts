@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { PostgresServer, type TestDatabase } from '../test/support/postgres.ts';
+import { PostgresServer, type TestDatabase } from '../test/support/hosts/postgres.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
 
 const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url));

@@ -16,7 +16,7 @@
 #include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
-#include "../test/support/pkcs11.h"
+#include "../test/support/modules/pkcs11.h"
 
 #define INDEX(name) index_##name,
 enum { CK_FUNCTIONS(INDEX) FUNCTIONS };

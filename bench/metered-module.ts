@@ -1,7 +1,7 @@
 /** A PKCS#11 module that delays, counts and times the calls to SoftHSM: see metered-module.c. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import { compiled } from './compile.ts';
 
 /**

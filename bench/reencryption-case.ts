@@ -12,8 +12,8 @@ import { promisify } from 'node:util';
 import { recordPath, resultPath } from '../src/adapters/files/reencrypted-file.ts';
 import { CALL_BYTES } from '../src/adapters/pkcs11/jobs/data/data-encryption.ts';
 import type { RunDocument } from '../src/report/documents.ts';
-import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/plain-module.ts';
-import { SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/modules/plain-module.ts';
+import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';
 import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 

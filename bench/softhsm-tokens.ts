@@ -1,7 +1,7 @@
 /** Two SoftHSM tokens, the source with keys to move. Each key pair has a certificate. */
-import { aPair } from '../test/support/object-kinds.ts';
-import { CK, CLASS, KEY, MECHANISM, PlainModule, type Template } from '../test/support/plain-module.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../test/support/softhsm.ts';
+import { aPair } from '../test/support/modules/object-kinds.ts';
+import { CK, CLASS, KEY, MECHANISM, PlainModule, type Template } from '../test/support/modules/plain-module.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 
 export const BENCH_PIN = 'bench-pin';
 export type KeyKind = 'aes' | 'ec-pair';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../src/adapters/files/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../src/device/built-in/built-ins.ts';
-import { checkBorder, GATEWAYS } from './support/core-border.ts';
+import { checkBorder, GATEWAYS } from './support/repository/core-border.ts';
 import {
   type ArchitectureExceptions,
   checkCommentWidths,
@@ -20,7 +20,7 @@ import {
   findCycles,
   formatFindings,
   unusedExceptions,
-} from './support/import-rules.ts';
+} from './support/repository/import-rules.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 

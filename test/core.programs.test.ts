@@ -10,12 +10,12 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { REPOSITORY, startCli } from './support/built-cli.ts';
-import { MigrationFixture } from './support/migration-fixture.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from './support/softhsm.ts';
+import { REPOSITORY, startCli } from './support/cli/built-cli.ts';
+import { MigrationFixture } from './support/migration/migration-fixture.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from './support/modules/softhsm.ts';
 
 const PIN = 'pin-48151623';
-const RECORDER = new URL('support/record-modules.mjs', import.meta.url);
+const RECORDER = new URL('support/repository/record-modules.mjs', import.meta.url);
 const KEYS = [
   ['--keygen', '--key-type', 'AES:16', '--sensitive'],
   ['--keygen', '--key-type', 'AES:32', '--sensitive'],

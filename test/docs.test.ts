@@ -13,9 +13,15 @@ import { NEEDS } from '../src/ledger/gate/needs.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { commandsOf, PAGES } from './manual/page.ts';
 import { FIXTURES, RUN_ELSEWHERE } from './manual/pages.ts';
-import { ADAPTERS } from './support/adapters.ts';
-import { missingPart } from './support/documented-commands.ts';
-import { readAnchors, readFences, readFileLinks, readHeadingLinks, readShellCommands } from './support/markdown.ts';
+import { ADAPTERS } from './support/engine/adapters.ts';
+import { missingPart } from './support/repository/documented-commands.ts';
+import {
+  readAnchors,
+  readFences,
+  readFileLinks,
+  readHeadingLinks,
+  readShellCommands,
+} from './support/repository/markdown.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

@@ -7,13 +7,12 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { USAGE_ATTRIBUTES } from '../src/keys/key-record.ts';
-import { lastJson } from './support/built-cli.ts';
-import { errorOf } from './support/canary-refusals.ts';
-import { CertificateAuthority } from './support/certificate-authority.ts';
-import { runCli } from './support/cli-in-process.ts';
-import { accountKeys } from './support/kms-route-oracle.ts';
-import { type Answer, aKmsService } from './support/kms-service-client.ts';
-import { backUpObjects, loneObjectsOn, RESTORING_OBJECTS, withLoneObjects } from './support/lone-objects.ts';
+import { lastJson } from './support/cli/built-cli.ts';
+import { runCli } from './support/cli/cli-in-process.ts';
+import { accountKeys } from './support/kms/kms-route-oracle.ts';
+import { type Answer, aKmsService } from './support/kms/kms-service-client.ts';
+import { CertificateAuthority } from './support/migration/certificate-authority.ts';
+import { backUpObjects, loneObjectsOn, RESTORING_OBJECTS, withLoneObjects } from './support/pkcs11/lone-objects.ts';
 import {
   backUp,
   backUpHsm,
@@ -40,8 +39,9 @@ import {
   withSigningKeys,
   withTokens,
   withVaults,
-} from './support/playbook-fixture.ts';
-import { RUNS_ON_CLUSTER } from './support/playbook-runs.ts';
+} from './support/playbooks/playbook-fixture.ts';
+import { RUNS_ON_CLUSTER } from './support/playbooks/playbook-runs.ts';
+import { errorOf } from './support/secrets/canary-refusals.ts';
 
 /** Eight keys, two of which are not extractable. After the run, the target has the six others and nothing more. */
 async function migration(

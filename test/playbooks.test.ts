@@ -6,9 +6,9 @@ import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { lastJson } from './support/built-cli.ts';
-import { runCli } from './support/cli-in-process.ts';
-import { devicesFiles, PLAYBOOKS, PlaybookFixture, playbooks } from './support/playbook-fixture.ts';
+import { lastJson } from './support/cli/built-cli.ts';
+import { runCli } from './support/cli/cli-in-process.ts';
+import { devicesFiles, PLAYBOOKS, PlaybookFixture, playbooks } from './support/playbooks/playbook-fixture.ts';
 
 test('every playbook is valid', async () => {
   const result = await runCli(['validate', '--json', ...playbooks], { cwd: PLAYBOOKS });

@@ -8,14 +8,14 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { REPOSITORY } from './support/built-cli.ts';
-import { CanaryFixture } from './support/canary-fixture.ts';
-import { canaryModule } from './support/canary-module.ts';
-import { type Canary, CanarySearch, filesBelow, formsOf } from './support/canary-search.ts';
-import { simulatedKeys } from './support/canary-simulated-keys.ts';
-import { sized } from './support/sizes.ts';
-import { makeSoftHsmToken, useSoftHsm } from './support/softhsm.ts';
-import { TokenOracle } from './support/token-oracle.ts';
+import { REPOSITORY } from './support/cli/built-cli.ts';
+import { canaryModule } from './support/modules/canary-module.ts';
+import { makeSoftHsmToken, useSoftHsm } from './support/modules/softhsm.ts';
+import { TokenOracle } from './support/modules/token-oracle.ts';
+import { sized } from './support/runner/sizes.ts';
+import { CanaryFixture } from './support/secrets/canary-fixture.ts';
+import { type Canary, CanarySearch, filesBelow, formsOf } from './support/secrets/canary-search.ts';
+import { simulatedKeys } from './support/secrets/canary-simulated-keys.ts';
 
 const SOURCE_PIN = 'Kf7-source-PIN-xk29';
 const TARGET_PIN = 'Kf8-target-PIN-wq51';

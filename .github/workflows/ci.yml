@@ -77,7 +77,7 @@ jobs:
             on_current_node npm test
             on_current_node npm run test:programs
             on_current_node npm run test:long -- \
-              test/{integration/remote-devices,integration/second-computer,cli/overlapping-runs}.long.test.ts
+              test/{integration/device-hosts/remote-devices,integration/several-computers/second-computer,cli/overlapping-runs}.long.test.ts
           '
       - name: Run the fleet on Temporal at full size without root
         run: |

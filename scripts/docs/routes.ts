@@ -1,5 +1,5 @@
 /**
- * docs/2-move/routes.md: every source by every target by key type. test/integration/routes.long.test.ts runs
+ * docs/2-move/routes.md: every source by every target by key type. test/integration/migration/routes.long.test.ts runs
  * each cell on simulated devices, and fails if this table says something else.
  */
 import type { GeneratedFile } from './error-docs.ts';

@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { Reader } from '../manual/reader.ts';
-import { CertificateAuthority } from '../support/certificate-authority.ts';
-import { installed } from '../support/installed.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { installed } from '../support/runner/installed.ts';
 
 export const PIN = 'pin-27182818';
 /** The exit code with which `migrate` waits for people. */

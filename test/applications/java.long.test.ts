@@ -1,6 +1,6 @@
 /** keytool creates a key with a chain through SunPKCS11, and jarsigner signs and verifies archives with it. */
 import { expect, test } from 'vitest';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 import { ApplicationFixture, type Token, WAITING } from './fixture.ts';
 import { Recipe } from './recipe.ts';
 

@@ -1,6 +1,6 @@
 /** Knot DNS signs a zone with a key on a token. kzonecheck checks the signatures, and ldns the DS of the parent. */
 import { expect, test } from 'vitest';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 import { ApplicationFixture, PIN, type Token, WAITING } from './fixture.ts';
 import { Recipe } from './recipe.ts';
 import { expectBogus, expectValid, writeZone, ZONE } from './zone.ts';

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { installed } from '../support/installed.ts';
+import { installed } from '../support/runner/installed.ts';
 import { ApplicationFixture, keyUri, WAITING } from './fixture.ts';
 import { startServer } from './server.ts';
 

@@ -1,7 +1,7 @@
 /** certutil creates a key on a token, and cmsutil signs with it by the nickname of its certificate, and verifies. */
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 import { ApplicationFixture, PIN, type Token, WAITING } from './fixture.ts';
 
 const sign = (token: Token, file: string): string =>

@@ -5,8 +5,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { installed } from '../support/installed.ts';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { installed } from '../support/runner/installed.ts';
 import { ApplicationFixture, PIN, type Token, WAITING } from './fixture.ts';
 import { startServer } from './server.ts';
 import { expectBogus, expectValid, writeZone, ZONE } from './zone.ts';

@@ -1,7 +1,7 @@
 /** Follows a recipe of the manual's page about applications, one code block after the other. */
 import { expect, onTestFinished } from 'vitest';
 import { stepsIn, textOf } from '../manual/page.ts';
-import { type Fence, readFences } from '../support/markdown.ts';
+import { type Fence, readFences } from '../support/repository/markdown.ts';
 import type { ApplicationFixture } from './fixture.ts';
 
 const PAGE = 'docs/3-replace/applications.md';

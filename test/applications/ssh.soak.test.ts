@@ -1,7 +1,7 @@
 /** ssh-keygen certifies the keys of users with a CA key on a token, and verifies what these users sign. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 import { ApplicationFixture, WAITING } from './fixture.ts';
 
 /** `authority` is the file with the public key by which ssh-keygen finds the CA key. */

@@ -5,11 +5,11 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { people } from '../support/approval-people.ts';
-import { approvalsAdded } from '../support/approval-runs.ts';
-import { type CliResult, lastJson, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { keyName, type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { type CliResult, lastJson, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { approvalsAdded } from '../support/engine/approval-runs.ts';
+import { people } from '../support/migration/approval-people.ts';
+import { keyName, type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 // A command takes a second where two cores are shared with other tests.
 const { person, remove } = people();

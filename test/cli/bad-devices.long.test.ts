@@ -5,14 +5,14 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { badModule } from '../support/bad-modules/compile.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { errorOf, expectRefused } from '../support/canary-refusals.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
-import { sized } from '../support/sizes.ts';
-import { makeSoftHsmToken } from '../support/softhsm.ts';
-import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { badModule } from '../support/modules/bad-modules/compile.ts';
+import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
+import { type SoftHsmMigration, softHsmMigration } from '../support/modules/softhsm-migration.ts';
+import { sized } from '../support/runner/sizes.ts';
+import { errorOf, expectRefused } from '../support/secrets/canary-refusals.ts';
 
 describe('keyferry reports a module', () => {
   let bench: SimulatedMigration;

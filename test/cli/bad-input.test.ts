@@ -5,9 +5,9 @@
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Bench, expectRefused } from '../support/canary-refusals.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { type Bench, expectRefused } from '../support/secrets/canary-refusals.ts';
 
 let bench: SimulatedMigration & Bench;
 let playbook = '';

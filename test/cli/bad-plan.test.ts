@@ -5,10 +5,10 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { lastJson } from '../support/built-cli.ts';
-import { errorOf, expectRefused } from '../support/canary-refusals.ts';
-import { keyferry, migrationBenches, runsOf } from '../support/migration-benches.ts';
-import type { SimulatedMigration } from '../support/simulated-migration.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
+import type { SimulatedMigration } from '../support/migration/simulated-migration.ts';
+import { errorOf, expectRefused } from '../support/secrets/canary-refusals.ts';
 
 const aBench = migrationBenches();
 

@@ -7,10 +7,10 @@ import { cpSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } fr
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { openSqlite } from '../../src/storage/sqlite.ts';
-import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/built-cli.ts';
-import { expectRefused } from '../support/canary-refusals.ts';
-import { keyferry, migrationBenches, runsOf } from '../support/migration-benches.ts';
-import { copyHome, keyName, type SimulatedMigration } from '../support/simulated-migration.ts';
+import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
+import { copyHome, keyName, type SimulatedMigration } from '../support/migration/simulated-migration.ts';
+import { expectRefused } from '../support/secrets/canary-refusals.ts';
 
 const aBench = migrationBenches();
 

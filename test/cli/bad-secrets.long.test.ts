@@ -5,10 +5,10 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { CanaryFixture } from '../support/canary-fixture.ts';
-import { CanarySearch, text } from '../support/canary-search.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { CanaryFixture } from '../support/secrets/canary-fixture.ts';
+import { CanarySearch, text } from '../support/secrets/canary-search.ts';
 
 const SECRET = 'Kf7-source-PIN-xk29';
 const OTHER_SECRET = 'Kf8-target-PIN-wq51';

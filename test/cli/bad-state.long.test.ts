@@ -6,11 +6,11 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { lastJson, MAIN } from '../support/built-cli.ts';
-import { objectHistory } from '../support/canary-device-state.ts';
-import { errorOf, expectRefused } from '../support/canary-refusals.ts';
-import { keyferry, migrationBenches, runsOf } from '../support/migration-benches.ts';
-import type { SimulatedMigration } from '../support/simulated-migration.ts';
+import { lastJson, MAIN } from '../support/cli/built-cli.ts';
+import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
+import type { SimulatedMigration } from '../support/migration/simulated-migration.ts';
+import { objectHistory } from '../support/secrets/canary-device-state.ts';
+import { errorOf, expectRefused } from '../support/secrets/canary-refusals.ts';
 
 const aBench = migrationBenches();
 

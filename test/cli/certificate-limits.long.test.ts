@@ -1,6 +1,6 @@
 /** A CloudHSM cluster holds 60 certificates, and throttles the calls for them. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const DEVICES = simulated('source', 'pkcs11') + simulated('target', 'cloudhsm', ', certificate-storage: true');
 const QUICK = ['to-hsm', '-i', 'wrapping_bits=2048'];

@@ -4,9 +4,9 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
-import { REPOSITORY, startCli } from '../support/built-cli.ts';
-import { keystoreFolder, writeCertifiedKeys } from '../support/keystore-files.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { REPOSITORY, startCli } from '../support/cli/built-cli.ts';
+import { keystoreFolder, writeCertifiedKeys } from '../support/files/keystore-files.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const files = keystoreFolder();
 writeCertifiedKeys(files);

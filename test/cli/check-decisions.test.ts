@@ -14,9 +14,9 @@ import { Secret } from '../../src/keys/secret.ts';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { openSimulatedYubiHsm, SimulatedConnector } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { imitateFipsMode } from '../support/fips-mode.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
-import { putAuthenticationKey } from '../support/yubihsm-commands.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { imitateFipsMode } from '../support/runner/fips-mode.ts';
+import { putAuthenticationKey } from '../support/yubihsm/yubihsm-commands.ts';
 
 const TARGET = simulated('target', 'pkcs11');
 const LEAVING = ['--leave', 'leave.csv'];

@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../support/canary-refusals.ts';
-import { aFixtureWithKeys, changeKey, generateKey } from '../support/fixture-changes.ts';
-import { backUpHsm, PlaybookFixture } from '../support/playbook-fixture.ts';
+import { aFixtureWithKeys, changeKey, generateKey } from '../support/engine/fixture-changes.ts';
+import { backUpHsm, PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
+import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 /** Returns the exit code, and the finding for each label. */
 async function check(fixture: PlaybookFixture, ...args: string[]): Promise<[number | null, Record<string, string>]> {

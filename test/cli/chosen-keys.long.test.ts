@@ -1,6 +1,6 @@
 /** A plan says which keys it has chosen, and why a real device is still needed. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 test('only a prefix that nobody has given is called the default', async () => {
   const fixture = new MigrationFixture();

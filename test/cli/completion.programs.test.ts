@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { runCli } from '../support/cli-in-process.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const cwd = mkdtempSync(join(tmpdir(), 'keyferry-completion-'));
 const script = async (shell: string): Promise<string> => (await runCli(['completion', shell], { cwd })).stdout;

@@ -7,8 +7,8 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { CliResult } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import type { CliResult } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const PASSWORD = 'simulated-password';
 let cwd = '';

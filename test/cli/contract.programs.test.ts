@@ -7,10 +7,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type CliResult, lastJson, MAIN, startCli } from '../support/built-cli.ts';
-import { errorOf } from '../support/canary-refusals.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { type CliResult, lastJson, MAIN, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 

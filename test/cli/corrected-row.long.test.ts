@@ -3,8 +3,8 @@ import { createCipheriv, randomBytes } from 'node:crypto';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encryptKey, sha256 } from '../support/data-key-fixture.ts';
-import { SimulatedDeks } from '../support/kek-fixture.ts';
+import { encryptKey, sha256 } from '../support/files/data-key-fixture.ts';
+import { SimulatedDeks } from '../support/files/kek-fixture.ts';
 import {
   addSecondMigration,
   editFile,
@@ -15,9 +15,9 @@ import {
   OLD_KEY,
   readFile,
   screenOf,
-} from '../support/listed-data.ts';
-import { MigrationFixture, work } from '../support/migration-fixture.ts';
-import { materialsOn } from '../support/playbook-fixture.ts';
+} from '../support/files/listed-data.ts';
+import { MigrationFixture, work } from '../support/migration/migration-fixture.ts';
+import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const WRONG_IV = `0x${'ab'.repeat(16)}`;

@@ -1,10 +1,10 @@
 /** Ctrl-C ends a command with 130 at every moment, and never blames a device that keyferry itself has closed. */
 import { expect, test } from 'vitest';
-import { type CliOptions, startCli } from '../support/built-cli.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { type CliOptions, startCli } from '../support/cli/built-cli.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 function signalBefore(method: string, after?: string): Pick<CliOptions, 'env'> {
-  const preload = new URL('../support/signal-at-moment.mjs', import.meta.url);
+  const preload = new URL('../support/cli/signal-at-moment.mjs', import.meta.url);
   preload.search = new URLSearchParams({ method, ...(after && { after }) }).toString();
   return { env: { NODE_OPTIONS: `--import ${preload.href}` } };
 }

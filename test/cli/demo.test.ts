@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type CliResult, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { type CliResult, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'keyferry-demo-'));
 const newFolder = (): string => mkdtempSync(join(root, 'place-'));

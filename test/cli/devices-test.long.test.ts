@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type CliResult, lastJson, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { type CliResult, lastJson, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const cwd = mkdtempSync(join(tmpdir(), 'keyferry-devices-test-'));
 const TEST = ['devices', '--test', 'token', '--yes'];

@@ -1,7 +1,7 @@
 /** An unfinished run of `migrate` leaves out the keys that people have taken out of the migration since. */
 import { expect, test } from 'vitest';
-import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture, preparedOnce, simulated } from '../support/migration-fixture.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 
 const LISTS = 'keys: keys.csv\nleave: leave.csv\ninputs: { wrapping_bits: 2048 }';
 const QUORUM = 'approval: { quorum: 2 }';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { STORES } from '../sequences/stores.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
 const ESCROW = 'escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: nothing }';

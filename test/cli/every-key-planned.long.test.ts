@@ -1,6 +1,6 @@
 /** The plan of `migrate` accounts for every non-exportable key. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, work } from '../support/migration/migration-fixture.ts';
 
 async function withKey(attributes: string): Promise<MigrationFixture> {
   const fixture = new MigrationFixture();

@@ -3,8 +3,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { aFixtureWithKeys, changeKey } from '../support/fixture-changes.ts';
-import { PlaybookFixture, prepareRetirement } from '../support/playbook-fixture.ts';
+import { aFixtureWithKeys, changeKey } from '../support/engine/fixture-changes.ts';
+import { PlaybookFixture, prepareRetirement } from '../support/playbooks/playbook-fixture.ts';
 
 const openssl = ({ dir }: PlaybookFixture, args: string): string =>
   execFileSync('openssl', args.split(' '), { cwd: dir, encoding: 'utf8', stdio: 'pipe' });

@@ -27,11 +27,11 @@ import type { Entry } from '../../src/journal/entry.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import { checkEvidence } from '../../src/migration/evidence/evidence-check.ts';
 import { openSqlite } from '../../src/storage/sqlite.ts';
-import { people } from '../support/approval-people.ts';
-import { keyferry } from '../support/cli-in-process.ts';
-import { anItem } from '../support/journal-fixtures.ts';
-import { startJournalProcess } from '../support/journal-processes.ts';
-import { aPlanHead, aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../support/report-journal.ts';
+import { keyferry } from '../support/cli/cli-in-process.ts';
+import { anItem } from '../support/journal/journal-fixtures.ts';
+import { startJournalProcess } from '../support/journal/journal-processes.ts';
+import { aPlanHead, aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../support/journal/report-journal.ts';
+import { people } from '../support/migration/approval-people.ts';
 
 const { dir, person, remove } = people();
 const fixture = mkdtempSync(join(tmpdir(), 'keyferry-evidence-'));

@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { truncateSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { pemBlock } from '../../src/encoding/pem.ts';
-import { startCli } from '../support/built-cli.ts';
-import { keystoreFolder, PASSWORD } from '../support/keystore-files.ts';
-import { workbookOf, workbookParts, zipOf } from '../support/workbooks.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { keystoreFolder, PASSWORD } from '../support/files/keystore-files.ts';
+import { workbookOf, workbookParts, zipOf } from '../support/files/workbooks.ts';
 
 const { dir, write, read, path, openssl } = keystoreFolder();
 const env = { NODE_OPTIONS: '--max-old-space-size=128', PASSWORD };

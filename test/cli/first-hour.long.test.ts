@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { commandName } from '../../src/cli/terminal/printed-commands.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 type Trial = ((line: string, code?: number) => Promise<string>) & { readonly cwd: string };
 

@@ -5,10 +5,10 @@ import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SHIPPED } from '../../src/playbook/shipped.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
-import { lastBlockOn, pasted } from '../support/pasted-block.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const nextOf = (screen: string): string => [...screen.matchAll(/^ {2}Next: keyferry (.*)$/gm)].at(-1)?.[1] ?? '';
 

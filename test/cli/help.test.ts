@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { packagedPlaybooks } from '../../src/session/package-files.ts';
 import type { ListedPlaybook } from '../../src/session/project/playbook-jobs.ts';
-import { keyferry } from '../support/cli-in-process.ts';
+import { keyferry } from '../support/cli/cli-in-process.ts';
 
 const widest = (text: string): number =>
   Math.max(...text.split('\n').map((line) => (line.startsWith('File: ') ? 0 : line.length)));

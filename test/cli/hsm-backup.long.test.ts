@@ -4,9 +4,9 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { errorOf } from '../support/canary-refusals.ts';
-import { backUpHsm, PlaybookFixture, withSpareHsm } from '../support/playbook-fixture.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { backUpHsm, PlaybookFixture, withSpareHsm } from '../support/playbooks/playbook-fixture.ts';
+import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { MAIN, REPOSITORY } from '../support/built-cli.ts';
+import { MAIN, REPOSITORY } from '../support/cli/built-cli.ts';
 
 let copy: string;
 beforeAll(() => {

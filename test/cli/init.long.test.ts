@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { parsePkcs11Uri } from '../../src/encoding/pkcs11-uri.ts';
-import { type CliOptions, type CliResult, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { makeNssToken } from '../support/nss.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
-import { TokenOracle } from '../support/token-oracle.ts';
+import { type CliOptions, type CliResult, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { makeNssToken } from '../support/modules/nss.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
+import { TokenOracle } from '../support/modules/token-oracle.ts';
 
 const MODULES = '.config/pkcs11/modules';
 

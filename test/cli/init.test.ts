@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { runCli, type Said } from '../support/cli-in-process.ts';
+import { runCli, type Said } from '../support/cli/cli-in-process.ts';
 
 let cwd: string;
 beforeEach(() => {

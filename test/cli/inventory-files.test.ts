@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
 import { beforeAll, expect, test } from 'vitest';
-import { runCli, type Said } from '../support/cli-in-process.ts';
+import { runCli, type Said } from '../support/cli/cli-in-process.ts';
 
 let cwd: string;
 const keyferry = (...args: string[]): Promise<Said> => runCli(args, { cwd });

@@ -1,6 +1,6 @@
 /** A key that needs two users gets no copy or successor that needs only one, unless somebody consents. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const CLUSTER = ', nodes: 2, crypto-users: [owner, bert, carl], user: owner';
 const INPUTS = 'elsewhere: "no data, says Anna Berg"';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { STORES } from '../sequences/stores.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 class Fixture extends MigrationFixture {
   constructor(target: string, lines = '') {

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encryptKey } from '../support/data-key-fixture.ts';
-import { SimulatedDeks } from '../support/kek-fixture.ts';
+import { encryptKey } from '../support/files/data-key-fixture.ts';
+import { SimulatedDeks } from '../support/files/kek-fixture.ts';
 import {
   addSecondMigration,
   editFile,
@@ -15,9 +15,9 @@ import {
   STATED,
   screenOf,
   withListedFiles,
-} from '../support/listed-data.ts';
-import { simulated } from '../support/migration-fixture.ts';
-import { materialsOn } from '../support/playbook-fixture.ts';
+} from '../support/files/listed-data.ts';
+import { simulated } from '../support/migration/migration-fixture.ts';
+import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const INPUTS = 'inputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';

@@ -1,7 +1,7 @@
 /** The shortest story of a kill. test/recovery/crashes.long.test.ts kills every playbook at many more moments. */
 import { expect, test } from 'vitest';
-import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const LABELS = ['pay-0001', 'pay-0002', 'pay-0003'];
 

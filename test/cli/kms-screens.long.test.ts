@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Mapping } from '../../src/report/mapping.ts';
 import { packagedPlaybook } from '../../src/session/package-files.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const QUICK = ', wrapping-keys: 1, quotas: { GetParametersForImport: 100 }';
 const toKms = (): MigrationFixture =>

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { filesToReencrypt, forCloudPackages, PlaybookFixture } from '../support/playbook-fixture.ts';
+import { filesToReencrypt, forCloudPackages, PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
 
 const LABELS = ['prod/db', '../up', '-rf', "a'$(b)", 'x'.repeat(5000), `${'y'.repeat(300)}/z`, 'ü'.repeat(125)];
 

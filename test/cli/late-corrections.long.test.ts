@@ -2,8 +2,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encryptFile, HEADING, LISTED, MANIFEST, screenOf } from '../support/listed-data.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { encryptFile, HEADING, LISTED, MANIFEST, screenOf } from '../support/files/listed-data.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 test('migrate names the keys for which a corrected label or input comes too late', async () => {
   const fixture = new MigrationFixture();

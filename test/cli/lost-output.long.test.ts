@@ -6,8 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { MAIN } from '../support/built-cli.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { MAIN } from '../support/cli/built-cli.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 const COUNT = 6;
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, waits } from '../support/migration/migration-fixture.ts';
 
 interface Checked {
   readonly counts: Record<string, number>;

@@ -3,10 +3,10 @@ import { appendFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration-fixture.ts';
-import { atDay } from '../support/playbook-fixture.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
+import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 const PLAIN = ['-i', 'prefix=', '-i', 'elsewhere=no other data, says Anna Berg', '--yes'];
 const CONSENT = ['-i', 'allow_lost=wrap,unwrap,sign,verify', '-i', 'elsewhere=nothing'];

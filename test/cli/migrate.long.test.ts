@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { PlanDocument } from '../../src/report/documents.ts';
-import { startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 async function pageOf(fixture: MigrationFixture) {
   const { stdout: page } = await fixture.keyferry('overview', '--format', 'html');

@@ -18,10 +18,10 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { lockRun } from '../../src/journal/run-lock.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
-import { type CliResult, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { changed } from '../support/engine-harness.ts';
-import { simulatedMigration } from '../support/simulated-migration.ts';
+import { type CliResult, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { changed } from '../support/engine/engine-harness.ts';
+import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 // A command takes a second where two cores are shared with other tests.
 const PLAYBOOK = 'classic-to-cloudhsm.yaml';

@@ -6,10 +6,10 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/listed-data.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
-import { filesUnder } from '../support/playbook-fixture.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/files/listed-data.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
 
 const DESTROY = `keyferry: 1
 playbook: destroy

@@ -2,7 +2,7 @@
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { startCli } from '../support/built-cli.ts';
+import { startCli } from '../support/cli/built-cli.ts';
 import {
   filesReadBy,
   HEADING,
@@ -11,9 +11,9 @@ import {
   OLD_KEY,
   snapshotOf,
   withListedFiles,
-} from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce, work } from '../support/migration-fixture.ts';
-import { filesUnder } from '../support/playbook-fixture.ts';
+} from '../support/files/listed-data.ts';
+import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
 
 const BOTH = ['a.bin', 'b.bin'];
 const WHOLE = ['--allow-plaintext', '--cut-over'];

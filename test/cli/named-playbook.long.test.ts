@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 const NAME = 'classic-to-cloudhsm';
 const shipped = (name: string): string => join(REPOSITORY, `playbooks/${name}.yaml`);

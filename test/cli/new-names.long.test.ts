@@ -1,8 +1,8 @@
 /** A successor keeps the name that it has got, and every later run finds it under that name. */
 import { expect, test } from 'vitest';
-import { filesReadBy, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/listed-data.ts';
-import { type MigrationFixture, preparedOnce, work } from '../support/migration-fixture.ts';
-import { atDay, materialsOn } from '../support/playbook-fixture.ts';
+import { filesReadBy, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
+import { type MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { atDay, materialsOn } from '../support/playbooks/playbook-fixture.ts';
 
 const NEW_KEY = 'archive-2027';
 const rename = (fixture: MigrationFixture, name: string): void =>

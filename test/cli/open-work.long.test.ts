@@ -3,10 +3,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
-import { lastBlockOn, pasted } from '../support/pasted-block.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const DAY_MS = 86_400_000;
 const STATED = 'inputs: { elsewhere: "nothing, says Anna" }';

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
+import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
 
 const withKeys = preparedOnce(async () => {
   const fixture = new MigrationFixture();

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { claimDevices } from '../../src/journal/device-claims.ts';
-import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/built-cli.ts';
-import { keyferry, type Said } from '../support/cli-in-process.ts';
-import { fixtureAt, openDevices } from '../support/engine-fixture.ts';
+import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { keyferry, type Said } from '../support/cli/cli-in-process.ts';
+import { fixtureAt, openDevices } from '../support/engine/engine-fixture.ts';
 
 const ROUTES = {
   'classic-to-cloudhsm': 'cluster',

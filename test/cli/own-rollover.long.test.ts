@@ -4,8 +4,8 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture, simulated, trusting, work } from '../support/migration-fixture.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 
 const OLD_ID = '9a'.repeat(20);
 const STATED = `inputs: { elsewhere: "nothing, says Anna Berg", subject: CN=zone }\n${trusting('zone')}`;

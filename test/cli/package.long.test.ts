@@ -4,8 +4,8 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/built-cli.ts';
-import { sized } from '../support/sizes.ts';
+import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-package-'));
 afterAll(() => rmSync(dir, { recursive: true }));

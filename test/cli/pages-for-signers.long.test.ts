@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 /** Returns the words of a page, without its style sheet and its script. */
 const textOf = (page: string): string =>

@@ -7,9 +7,9 @@ import { STARTER_COPIES } from '../../src/playbook/shipped.ts';
 import { readPlaybook, stepsDigest } from '../../src/session/project/named-playbook.ts';
 import { readStarter } from '../../src/session/project/starter.ts';
 import { PKCS11_TWIN } from '../../src/simulators/pkcs11/twin.ts';
-import { startCli } from '../support/built-cli.ts';
-import { runCli, type Said } from '../support/cli-in-process.ts';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 const REPOSITORY = join(import.meta.dirname, '../..');

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, waits } from '../support/migration/migration-fixture.ts';
 
 const HELD = { type: 'ec-p256', isExportable: false };
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
-import { MigrationFixture, trusting, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, waits, work } from '../support/migration/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 const ALL = ['--allow-plaintext', '--cut-over'];

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test, vi } from 'vitest';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { aSigner, register } from '../support/cluster-fixtures.ts';
-import { NO_QUOTAS } from '../support/kms-route-files.ts';
-import { aKmsService } from '../support/kms-service-client.ts';
-import { OfficerAtTerminal } from '../support/quorum-officers.ts';
-import { errorOf } from '../support/shared-fixture.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { aSigner, register } from '../support/cloudhsm/cluster-fixtures.ts';
+import { OfficerAtTerminal } from '../support/cloudhsm/quorum-officers.ts';
+import { errorOf } from '../support/hosts/shared-fixture.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { aKmsService } from '../support/kms/kms-service-client.ts';
 
 vi.setConfig({ testTimeout: 240_000 });
 

@@ -7,11 +7,11 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { readDevicesFile } from '../../src/session/project/read-devices.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { aKmsService } from '../support/kms-service-client.ts';
-import { type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
-import { newYubiFixture } from '../support/yubihsm-route-fixture.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { aKmsService } from '../support/kms/kms-service-client.ts';
+import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { newYubiFixture } from '../support/yubihsm/yubihsm-route-fixture.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
 

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { withOptions } from '../../src/cli/terminal/printed-commands.ts';
-import { PlaybookFixture, withSpareHsm, withTokens } from '../support/playbook-fixture.ts';
+import { PlaybookFixture, withSpareHsm, withTokens } from '../support/playbooks/playbook-fixture.ts';
 
 const io = { env: {}, carried: ' --home H' };
 

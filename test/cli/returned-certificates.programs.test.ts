@@ -4,8 +4,8 @@ import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { OpenWorkDocument } from '../../src/report/documents.ts';
-import { MigrationFixture, simulated, trusting, work } from '../support/migration-fixture.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 
 const STATED = 'elsewhere: "nothing is encrypted under these keys, says Anna"';
 const NEW_KEY = '-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes';

@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { encryptKey } from '../support/data-key-fixture.ts';
-import { DekFixture } from '../support/kek-fixture.ts';
-import { screenOf } from '../support/listed-data.ts';
-import { simulated, work } from '../support/migration-fixture.ts';
-import { materialsOn } from '../support/playbook-fixture.ts';
-import { VaultServer } from '../support/vault-server.ts';
+import { encryptKey } from '../support/files/data-key-fixture.ts';
+import { DekFixture } from '../support/files/kek-fixture.ts';
+import { screenOf } from '../support/files/listed-data.ts';
+import { simulated, work } from '../support/migration/migration-fixture.ts';
+import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { VaultServer } from '../support/vault/vault-server.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const KEK = 'kek-0001';

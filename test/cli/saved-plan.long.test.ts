@@ -7,9 +7,16 @@ import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
 import { deleteFromHsm } from '../sequences/device-keys.ts';
-import { startCli } from '../support/built-cli.ts';
-import { MigrationFixture, preparedOnce, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
-import { atDay, filesUnder } from '../support/playbook-fixture.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import {
+  MigrationFixture,
+  preparedOnce,
+  simulated,
+  trusting,
+  waits,
+  work,
+} from '../support/migration/migration-fixture.ts';
+import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
 const QUORUM = 'approval: { quorum: 2 }';

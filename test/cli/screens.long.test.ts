@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { storeInHsm } from '../sequences/device-keys.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 

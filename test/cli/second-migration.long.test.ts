@@ -3,8 +3,8 @@ import { createCipheriv, randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { filmed, restore } from '../support/crash-images.ts';
-import { SimulatedDeks } from '../support/kek-fixture.ts';
+import { filmed, restore } from '../support/engine/crash-images.ts';
+import { SimulatedDeks } from '../support/files/kek-fixture.ts';
 import {
   addSecondMigration,
   editFile,
@@ -15,10 +15,10 @@ import {
   STATED,
   screenOf,
   withListedFiles,
-} from '../support/listed-data.ts';
-import { type MigrationFixture, preparedOnce, work } from '../support/migration-fixture.ts';
-import { materialsOn } from '../support/playbook-fixture.ts';
-import { everyNth, sized } from '../support/sizes.ts';
+} from '../support/files/listed-data.ts';
+import { type MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const LISTED_AGAIN = `data: ${MANIFEST}.new\n${STATED}`;

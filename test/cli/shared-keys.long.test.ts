@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 const cluster = (name: string, users: string): string =>
   simulated(name, 'cloudhsm', `, nodes: 2, crypto-users: [${users}], user: owner`);

@@ -1,7 +1,7 @@
 /** Different keys with one label and id go to one device. */
 import { expect, test } from 'vitest';
-import { screenOf } from '../support/listed-data.ts';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+import { screenOf } from '../support/files/listed-data.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const threeTokens = (): MigrationFixture =>
   new MigrationFixture(['source', 'other', 'target'].map((name) => simulated(name, 'pkcs11')).join(''));

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { runCli, type Said } from '../support/cli-in-process.ts';
+import { runCli, type Said } from '../support/cli/cli-in-process.ts';
 
 function emptyFolder(): { readonly cwd: string; readonly keyferry: (line: string) => Promise<Said> } {
   const cwd = mkdtempSync(join(tmpdir(), 'keyferry-starter-'));

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readPlanFile, writePlanFile } from '../../src/plan/plan-file.ts';
 import { digestDocument, documentDigest, pinnedDocument } from '../../src/plan-model/digest.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { simulatedMigration } from '../support/simulated-migration.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 let dir: string;
 beforeAll(async () => {

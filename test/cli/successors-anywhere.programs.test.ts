@@ -4,7 +4,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STORES } from '../sequences/stores.ts';
-import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration/migration-fixture.ts';
 
 const HELD = { isExportable: false };
 const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Anna"';

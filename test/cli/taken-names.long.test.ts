@@ -1,6 +1,6 @@
 /** A key on the target that only has the name of a successor. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, trusting, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, trusting, work } from '../support/migration/migration-fixture.ts';
 
 const SECRET = 'generate-key, with: { type: aes, bits: 256, label: archive, id: "01"';
 const PAIR = 'generate-ec-key-pair, with: { curve: P-256, label: archive, id: "01"';

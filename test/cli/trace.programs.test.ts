@@ -7,10 +7,10 @@ import type { Cryptoki } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { encodeTemplate } from '../../src/adapters/pkcs11/module/nested-template.ts';
 import { tracedModule } from '../../src/adapters/pkcs11/module/traced-module.ts';
 import { endTrace, startTrace, traced } from '../../src/storage/trace.ts';
-import { badModule } from '../support/bad-modules/compile.ts';
-import { installCli, REPOSITORY } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { makeToken, PlaybookFixture, withAccount, withTokens } from '../support/playbook-fixture.ts';
+import { installCli, REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { badModule } from '../support/modules/bad-modules/compile.ts';
+import { makeToken, PlaybookFixture, withAccount, withTokens } from '../support/playbooks/playbook-fixture.ts';
 
 type Line = Readonly<Record<string, unknown>>;
 
@@ -47,7 +47,7 @@ test.each([
 ])('shows the function in which a module has its %s (%j)', async (fault, settings, end) => {
   const fixture = new PlaybookFixture();
   mkdirSync(join(fixture.dir, 'bin'));
-  symlinkSync(join(REPOSITORY, 'test/support/fake-ssh.mjs'), join(fixture.dir, 'bin/ssh'));
+  symlinkSync(join(REPOSITORY, 'test/support/hosts/fake-ssh.mjs'), join(fixture.dir, 'bin/ssh'));
   installCli(join(fixture.dir, 'bin'));
   const module = { module: badModule('bad-module'), 'library-parameters': `${fault}:C_FindObjectsInit` };
   const bad = { adapter: 'pkcs11', driver: 'pkcs11', ...module, pin: { env: 'PIN' }, ...settings };

@@ -5,8 +5,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { startCli } from '../support/built-cli.ts';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 
 const PIN = 'pin-of-trials';
 const NAMES = ['frankfurt', 'dublin'];
@@ -75,7 +75,7 @@ describe('the trials of a plan', () => {
     onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');
     const before = tokenFiles();
     for (const call of ['C_GenerateKeyPair', 'C_WrapKey', 'C_UnwrapKey']) {
-      const NODE_OPTIONS = `--import ${new URL(`../support/kill-in-trial.mjs?after=${call}`, import.meta.url)}`;
+      const NODE_OPTIONS = `--import ${new URL(`../support/cli/kill-in-trial.mjs?after=${call}`, import.meta.url)}`;
       const { signal } = await startCli(PLAN, { cwd, env: { ...env, NODE_OPTIONS } }).result;
       expect([signal, tokenFiles()], call).toEqual(['SIGKILL', before]);
     }

@@ -10,9 +10,16 @@ import type { CheckDocument } from '../../src/report/documents.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
 import { inHsm } from '../sequences/device-keys.ts';
 import { STORES } from '../sequences/stores.ts';
-import { template } from '../support/cryptoki-templates.ts';
-import { SimulatedDeks } from '../support/kek-fixture.ts';
-import { MigrationFixture, preparedOnce, simulated, trusting, waits, work } from '../support/migration-fixture.ts';
+import { SimulatedDeks } from '../support/files/kek-fixture.ts';
+import {
+  MigrationFixture,
+  preparedOnce,
+  simulated,
+  trusting,
+  waits,
+  work,
+} from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 
 const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
 const SAID = 'the verifiers have the new key, says Anna';

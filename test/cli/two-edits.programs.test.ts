@@ -6,10 +6,10 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { MigrationDocument } from '../../src/report/documents.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
-import { lastBlockOn, pasted } from '../support/pasted-block.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const MAX_COMMANDS = 8;
 

@@ -1,8 +1,8 @@
 /** Starts several processes at the same time that move the same keys to one SoftHSM token. */
 import { beforeAll, expect, test } from 'vitest';
-import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../support/built-cli.ts';
-import { sized } from '../support/sizes.ts';
-import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
+import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { type SoftHsmMigration, softHsmMigration } from '../support/modules/softhsm-migration.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const COUNT = sized(18, 54);
 let migration: SoftHsmMigration;

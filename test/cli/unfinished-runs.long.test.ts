@@ -2,9 +2,9 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type CliOptions, lastJson, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { simulatedMigration } from '../support/simulated-migration.ts';
+import { type CliOptions, lastJson, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 const RUN = ['run', 'playbook.yaml'];
 

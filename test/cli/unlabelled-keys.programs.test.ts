@@ -4,8 +4,8 @@ import { appendFileSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
-import { makeSoftHsmToken } from '../support/softhsm.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 
 /**
  * `certificates` maps the id of each key to the label of its certificate, or to null if it has none. `target` is the

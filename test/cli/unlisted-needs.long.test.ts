@@ -3,9 +3,9 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STORES } from '../sequences/stores.ts';
-import { SimulatedDeks } from '../support/kek-fixture.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
-import { MigrationFixture, simulated, waits } from '../support/migration-fixture.ts';
+import { SimulatedDeks } from '../support/files/kek-fixture.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, simulated, waits } from '../support/migration/migration-fixture.ts';
 
 const HELD = { isExportable: false };
 const STATED = 'elsewhere: "nothing, says Anna"';

@@ -2,8 +2,8 @@ import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import type { CliResult } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import type { CliResult } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const COMMANDS = [
   'demo',

@@ -1,6 +1,6 @@
 /** The simulators refuse what the documents of a vendor say, and keyferry names the cause. */
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const QUICK = ['to-hsm', '-i', 'wrapping_bits=2048'];
 const SOURCE = simulated('source', 'pkcs11');

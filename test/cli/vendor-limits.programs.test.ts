@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
-import { makeSoftHsmToken } from '../support/softhsm.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 
 test('a triple-DES key gets an AES successor on a cluster in FIPS mode, with the input that the plan names', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'cloudhsm', ', fips: true'));

@@ -5,15 +5,15 @@ import { describe, expect, test } from 'vitest';
 import { runCommandLine } from '../../src/cli/command-line.ts';
 import { createShell } from '../../src/cli/shell.ts';
 import { createInterrupts } from '../../src/cli/terminal/interrupts.ts';
-import { aFixtureWithKeys, changeKey, generateKey, setUse } from '../support/fixture-changes.ts';
+import { aTerminal } from '../support/cli/terminal-input.ts';
+import { aFixtureWithKeys, changeKey, generateKey, setUse } from '../support/engine/fixture-changes.ts';
 import {
   filesToReencrypt,
   PlaybookFixture,
   REENCRYPTING,
   RETIREMENT,
   withAccount,
-} from '../support/playbook-fixture.ts';
-import { aTerminal } from '../support/terminal-input.ts';
+} from '../support/playbooks/playbook-fixture.ts';
 
 const move = async (fixture: PlaybookFixture, prefix = ''): Promise<string> =>
   String((await fixture.json('run', 'hsm-to-hsm.yaml', '--yes', '-i', `prefix=${prefix}`)).run);

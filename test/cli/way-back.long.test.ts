@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { deleteFromHsm } from '../sequences/device-keys.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 test('a migration back to the first device leads through the rollbacks to its own retirement', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'third'].map((name) => simulated(name, 'pkcs11')).join(''));

@@ -1,6 +1,6 @@
 import { test } from 'vitest';
-import { sized } from '../support/sizes.ts';
-import { playWholeMigration } from '../support/whole-migration.ts';
+import { playWholeMigration } from '../support/migration/whole-migration.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 test('all screens and pages tell the same about a whole migration', () =>
   playWholeMigration(sized({ keys: 40, staying: 5 }, { keys: 800, staying: 90 })));

@@ -2,9 +2,9 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { STATED } from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce, waits } from '../support/migration-fixture.ts';
-import { atDay } from '../support/playbook-fixture.ts';
+import { STATED } from '../support/files/listed-data.ts';
+import { MigrationFixture, preparedOnce, waits } from '../support/migration/migration-fixture.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 const [FIRST, SECOND] = ['archive-0001', 'archive-0002'];
 const LISTS = 'keys: keys.csv\nleave: leave.csv';

@@ -9,11 +9,11 @@ import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
 import { COMMAND } from '../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import type { CheckDocument, MigrationDocument } from '../../src/report/documents.ts';
-import { filmed, imageSampler, restore } from '../support/crash-images.ts';
-import { NO_QUOTAS } from '../support/kms-route-files.ts';
-import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration-fixture.ts';
-import { lastBlockOn, pasted } from '../support/pasted-block.ts';
-import { sized } from '../support/sizes.ts';
+import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
+import { filmed, imageSampler, restore } from '../support/engine/crash-images.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
+import { sized } from '../support/runner/sizes.ts';
 import {
   aSigner,
   asAdministrator,
@@ -25,8 +25,8 @@ import {
   sign,
   UNUSED,
   WITHOUT_SWITCH_OFF,
-} from '../support/working-keys.ts';
-import { loginAs, withId } from '../support/yubihsm-device-client.ts';
+} from '../support/yubihsm/working-keys.ts';
+import { loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 
 const DAY_MS = 86_400_000;
 const OTHER_ID = 0x0101;

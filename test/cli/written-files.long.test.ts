@@ -7,8 +7,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { lastJson, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { lastJson, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 const makeKeys = (...labels: readonly string[]): string => `keyferry: 1
 playbook: make-keys

@@ -11,7 +11,7 @@ import {
   SALT,
   unwrapCall,
   wrapCall,
-} from '../support/pkcs11-devices.ts';
+} from '../support/pkcs11/pkcs11-devices.ts';
 
 export interface Expectations {
   readonly trust: Trust;

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice } from '../../src/device/adapter.ts';
 import { CURVES, type KeyRef } from '../../src/keys/key-record.ts';
 
-import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11-devices.ts';
+import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,
   makeSigningPair,
@@ -18,7 +18,7 @@ import {
   openHybrid,
   publicHalfOf,
   wrapWith,
-} from '../support/pkcs11-private-keys.ts';
+} from '../support/pkcs11/pkcs11-private-keys.ts';
 
 const HYBRIDS = [
   ['rsa-aes-kwp-sha1', 'sha1'],

@@ -3,8 +3,8 @@ import { kms } from '../../src/adapters/kms/adapter.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
 import { serveKms } from '../../src/simulators/kms/kms-server.ts';
 import { openKmsService } from '../../src/simulators/kms/kms-service.ts';
-import { openDevice } from '../support/adapters.ts';
-import { kmsContext, kmsSettings, openKms } from '../support/kms-device-fixtures.ts';
+import { openDevice } from '../support/engine/adapters.ts';
+import { kmsContext, kmsSettings, openKms } from '../support/kms/kms-device-fixtures.ts';
 import { kmsDetails } from './kms-details.ts';
 import { conformance } from './shipped-suite.ts';
 

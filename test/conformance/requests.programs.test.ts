@@ -2,7 +2,7 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { CURVES } from '../../src/keys/key-record.ts';
-import { openSimulated } from '../support/pkcs11-devices.ts';
+import { openSimulated } from '../support/pkcs11/pkcs11-devices.ts';
 import { requestDetails } from './key-pair-details.ts';
 
 requestDetails('cloudhsm, simulated', () => openSimulated(cloudhsm), ['rsa', ...CURVES]);

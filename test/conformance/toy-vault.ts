@@ -14,7 +14,7 @@ import { type Fingerprint, sameFingerprint } from '../../src/keys/fingerprint.ts
 import { carriesMark, type KeyRecord, type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
 import { isWrappedKey } from '../../src/keys/wrapped-key.ts';
 import { object, optional, required, withDefault } from '../../src/schema/shape.ts';
-import { OUTSIDE } from '../support/pkcs11-private-keys.ts';
+import { OUTSIDE } from '../support/pkcs11/pkcs11-private-keys.ts';
 
 export type Fault =
   | 'blind preview'

@@ -1,5 +1,5 @@
 import { yubihsm } from '../../src/adapters/yubihsm/adapter.ts';
-import { openYubiHsm } from '../support/yubihsm-adapter-devices.ts';
+import { openYubiHsm } from '../support/yubihsm/yubihsm-adapter-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails } from './key-pair-details.ts';
 import { conformance } from './shipped-suite.ts';

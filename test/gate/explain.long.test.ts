@@ -5,8 +5,8 @@ import { openSession } from '../../src/index.ts';
 import { NEED_NAMES } from '../../src/ledger/gate/needs.ts';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
-import { OLD_KEY, screenOf, withListedFiles } from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce, simulated } from '../support/migration-fixture.ts';
+import { OLD_KEY, screenOf, withListedFiles } from '../support/files/listed-data.ts';
+import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 
 const migrated = preparedOnce(async () => {
   const fixture = await withListedFiles();

@@ -9,7 +9,7 @@ import type { Going } from '../../src/ledger/gate/going.ts';
 import { NEED_NAMES, NEEDS } from '../../src/ledger/gate/needs.ts';
 import type { QuestionKind } from '../../src/ledger/gate/questions.ts';
 import type { Verdict } from '../../src/ledger/gate/verdict.ts';
-import { everyNth } from '../support/sizes.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { questionOf, withGate } from './open-gate.ts';
 import { OPEN_NEEDS, type OpenNeed } from './open-needs.ts';
 

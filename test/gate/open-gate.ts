@@ -9,7 +9,7 @@ import { saltBytes } from '../../src/proof/material.ts';
 import { deviceOpener, openDevices } from '../../src/session/devices/open-devices.ts';
 import { readDevices } from '../../src/session/project/read-devices.ts';
 import { ledgerIn } from '../../src/session/project/read-ledger.ts';
-import type { MigrationFixture } from '../support/migration-fixture.ts';
+import type { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';
 

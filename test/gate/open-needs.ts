@@ -6,10 +6,10 @@ import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { NeedName } from '../../src/ledger/gate/needs.ts';
 import type { QuestionKind } from '../../src/ledger/gate/questions.ts';
 import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
-import { template } from '../support/cryptoki-templates.ts';
-import { NO_QUOTAS } from '../support/kms-route-files.ts';
-import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/listed-data.ts';
-import { MigrationFixture, simulated, trusting } from '../support/migration-fixture.ts';
+import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import {
   aSigner,
   asApplication,
@@ -18,7 +18,7 @@ import {
   sign,
   UNUSED,
   WITHOUT_SWITCH_OFF,
-} from '../support/working-keys.ts';
+} from '../support/yubihsm/working-keys.ts';
 import type { Subject } from './open-gate.ts';
 
 export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses' | 'unused'>> {

@@ -3,9 +3,9 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/report/documents.ts';
-import { NO_QUOTAS } from '../support/kms-route-files.ts';
-import { editFile, readFile, STATED, screenOf } from '../support/listed-data.ts';
-import { MigrationFixture, preparedOnce, simulated } from '../support/migration-fixture.ts';
+import { editFile, readFile, STATED, screenOf } from '../support/files/listed-data.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 
 const KEY = 'payments-0001';
 const ITEM = '${{ key }}';

@@ -2,8 +2,8 @@
 import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const shipped = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
 

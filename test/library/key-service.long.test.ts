@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { PlanDocument, ReportDocument, RunDocument } from '../../src/index.ts';
 import type { DeviceTest } from '../../src/testing/device-test.ts';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const shipped = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { describeMigration, openSession } from '../../src/index.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const DAY_MS = 86_400_000;
 

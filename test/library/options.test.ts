@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
-import { MigrationFixture } from '../support/migration-fixture.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const refusal = (option: string) => ({ code: 'usage', message: expect.stringContaining(`option ${option};`) });
 

@@ -2,8 +2,8 @@
 import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { lastJson, REPOSITORY, startCli } from '../support/built-cli.ts';
-import { PlaybookFixture } from '../support/playbook-fixture.ts';
+import { lastJson, REPOSITORY, startCli } from '../support/cli/built-cli.ts';
+import { PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
 
 const EXAMPLE = join(REPOSITORY, 'examples/folder-vault');
 const SOURCE = readFileSync(join(EXAMPLE, 'adapter.js'), 'utf8');

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { openSession, type Progress, type SessionSettings } from '../../src/index.ts';
-import { PlaybookFixture } from '../support/playbook-fixture.ts';
+import { PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
 
 const KEYS = 12;
 const PLAYBOOK = 'hsm-to-hsm';

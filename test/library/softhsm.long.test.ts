@@ -5,10 +5,10 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
-import { aPair, aSecret, write } from '../support/object-kinds.ts';
-import { KEY, PlainModule } from '../support/plain-module.ts';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
-import { SOURCE_PIN, softHsmMigration } from '../support/softhsm-migration.ts';
+import { aPair, aSecret, write } from '../support/modules/object-kinds.ts';
+import { KEY, PlainModule } from '../support/modules/plain-module.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { SOURCE_PIN, softHsmMigration } from '../support/modules/softhsm-migration.ts';
 
 const { dir, env } = softHsmMigration();
 const KINDS = [

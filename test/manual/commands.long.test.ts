@@ -3,7 +3,7 @@
  * KEYFERRY_UPDATE_MANUAL=1, the real output replaces each one that differs.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { sized } from '../support/sizes.ts';
+import { sized } from '../support/runner/sizes.ts';
 import { isShown, replaceOutputs } from './output.ts';
 import { type PrintedCommand, stepsOf } from './page.ts';
 import { FIXTURES } from './pages.ts';

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { expect } from 'vitest';
-import { NO_QUOTAS } from '../support/kms-route-files.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { blockOf } from './page.ts';
 import type { Reader } from './reader.ts';
 

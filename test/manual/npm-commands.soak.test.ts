@@ -1,6 +1,6 @@
 /** Runs the commands of the manual that install or measure keyferry. They need the npm registry, and many minutes. */
 import { expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { blockOf, commandsOf } from './page.ts';
 import { Reader } from './reader.ts';
 

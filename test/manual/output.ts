@@ -1,7 +1,7 @@
 /** Compares the output that a page shows with the real one, and writes the real one into the page on request. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { REPOSITORY } from '../support/built-cli.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { type PrintedCommand, textOf } from './page.ts';
 
 /** These differ in each run. */

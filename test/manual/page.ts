@@ -1,8 +1,8 @@
 /** Reads what a page of the manual lets its reader do: type commands, which show their output, and save files. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { type Fence, readFences } from '../support/markdown.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { type Fence, readFences } from '../support/repository/markdown.ts';
 
 export interface PrintedCommand {
   readonly command: string;

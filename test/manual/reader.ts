@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 
 import { expect, onTestFinished } from 'vitest';
-import { type CliResult, installCli, REPOSITORY, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
+import { type CliResult, installCli, REPOSITORY, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 
 /** The width of the reader's terminal. Wider output would not fit into a rendered page. */
 const COLUMNS = 110;

@@ -6,8 +6,8 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { CheckDocument, MigrationDocument, StageDocument } from '../../src/report/documents.ts';
-import { lastJson, startCli } from '../support/built-cli.ts';
-import { CertificateAuthority } from '../support/certificate-authority.ts';
+import { lastJson, startCli } from '../support/cli/built-cli.ts';
+import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
 import { Computer, MODULES, type ModuleName, PIN, type Token } from './modules.ts';
 import { type Content, ESTATE, fill, type Label, look, moveByHand } from './oracle.ts';
 

@@ -15,9 +15,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { installed } from '../support/installed.ts';
-import { makeNssToken } from '../support/nss.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { makeNssToken } from '../support/modules/nss.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { installed } from '../support/runner/installed.ts';
 import type { Label } from './oracle.ts';
 
 /** NSS in FIPS mode wants three classes of characters, and openCryptoki takes at most eight characters. */

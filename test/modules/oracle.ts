@@ -1,7 +1,7 @@
 /** Calls oracle.py, which looks at tokens and moves keys without keyferry's code. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { installed } from '../support/installed.ts';
+import { installed } from '../support/runner/installed.ts';
 import type { Computer, Token } from './modules.ts';
 
 /** The keys of a source, by their labels. `fixed` is a non-exportable AES key, which needs a successor. */

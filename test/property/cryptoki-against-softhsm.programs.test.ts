@@ -10,10 +10,10 @@ import { CKA, CKG, CKK, CKM, CKO, CKU } from '../../src/adapters/pkcs11/module/c
 import type { Cryptoki, Handle, Mechanism } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { loadNativeModule } from '../../src/adapters/pkcs11/native/native-module.ts';
 import { inPromises } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { aModule, oaep } from '../support/cryptoki-module.ts';
-import { ModulePair, type Side } from '../support/cryptoki-pair.ts';
-import { type AttributeKey, type TemplateValues, template } from '../support/cryptoki-templates.ts';
-import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
+import { makeSoftHsmToken, useSoftHsm } from '../support/modules/softhsm.ts';
+import { aModule, oaep } from '../support/pkcs11/cryptoki-module.ts';
+import { ModulePair, type Side } from '../support/pkcs11/cryptoki-pair.ts';
+import { type AttributeKey, type TemplateValues, template } from '../support/pkcs11/cryptoki-templates.ts';
 import { isAllowed } from './cryptoki-differences.ts';
 
 const SESSION = { TOKEN: false } as const;

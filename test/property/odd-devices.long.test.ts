@@ -4,8 +4,8 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { kindName } from '../../src/keys/trial.ts';
 import { mechanismSentences } from '../../src/plan-model/model.ts';
-import { changed } from '../support/engine-harness.ts';
-import { type OddDevice, oddDevice, openOdd } from '../support/odd-devices.ts';
+import { changed } from '../support/engine/engine-harness.ts';
+import { type OddDevice, oddDevice, openOdd } from '../support/pkcs11/odd-devices.ts';
 import {
   type Ends,
   LABELS,
@@ -16,8 +16,8 @@ import {
   runBetween,
   shippedPlaybook,
   tokenObjects,
-} from '../support/odd-moves.ts';
-import { sized } from '../support/sizes.ts';
+} from '../support/pkcs11/odd-moves.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 /** A key that was not tried may fail. The run must not pause then, because a paused run keeps its wrapping keys. */
 const TO_HSM = shippedPlaybook('to-hsm', (text) => changed(text, / {2}stop-when: .*\n/, ''));

@@ -11,8 +11,8 @@ import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Json } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
 import { scalarOffsets } from '../../src/playbook/scalar-offsets.ts';
-import { TEST_ADAPTERS } from '../support/playbook-adapters.ts';
-import { where } from '../support/playbook-problems.ts';
+import { TEST_ADAPTERS } from '../support/playbooks/playbook-adapters.ts';
+import { where } from '../support/playbooks/playbook-problems.ts';
 
 const MAIN = readFileSync(new URL('../../playbooks/classic-to-cloudhsm.yaml', import.meta.url), 'utf8');
 

@@ -9,13 +9,13 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { keysInKms } from '../support/kms-route-oracle.ts';
-import { aSecret, write } from '../support/object-kinds.ts';
-import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
-import { sized } from '../support/sizes.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/softhsm.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { keysInKms } from '../support/kms/kms-route-oracle.ts';
+import { aSecret, write } from '../support/modules/object-kinds.ts';
+import { CK, CLASS, KEY, PlainModule } from '../support/modules/plain-module.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 /** The limits of AES key wrap, of HMAC blocks, of the services, and of RSA-OAEP with 2048 and 3072 bits. */
 const EDGES = [1, 8, 20, 28, 32, 33, 64, 100, 214, 215, 254, 255, 256, 512, 520];

@@ -8,12 +8,12 @@ import { describe, expect, it } from 'vitest';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { camera } from '../support/crash-images.ts';
-import { expectMigrated, expectMoved } from '../support/engine-end-state.ts';
-import { type Fixture, keysOn, newFixture, restoreHome } from '../support/engine-fixture.ts';
-import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
-import { runOn } from '../support/engine-runs.ts';
-import { sized } from '../support/sizes.ts';
+import { camera } from '../support/engine/crash-images.ts';
+import { expectMigrated, expectMoved } from '../support/engine/engine-end-state.ts';
+import { type Fixture, keysOn, newFixture, restoreHome } from '../support/engine/engine-fixture.ts';
+import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine/engine-harness.ts';
+import { runOn } from '../support/engine/engine-runs.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 /** One in this many states of the state directory is combined with later states of the devices. */
 const OLD_JOURNAL_EVERY = sized(3, 1);

@@ -8,9 +8,10 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Counts } from '../../src/journal/journal.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { filmed, imageSampler, restore, restoreHome } from '../support/crash-images.ts';
-import { aKmsService } from '../support/kms-service-client.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { filmed, imageSampler, restore, restoreHome } from '../support/engine/crash-images.ts';
+import { endOf, printsIn, tracesIn } from '../support/engine/run-end.ts';
+import { aKmsService } from '../support/kms/kms-service-client.ts';
 import {
   dataKeysToRewrap,
   filesToReencrypt,
@@ -19,7 +20,7 @@ import {
   REENCRYPTING,
   REWRAPPING,
   twoClusters,
-} from '../support/playbook-fixture.ts';
+} from '../support/playbooks/playbook-fixture.ts';
 import {
   COMMITTING,
   PLAYBOOK_RUNS,
@@ -27,9 +28,8 @@ import {
   RUNS_ON_KMS,
   RUNS_ON_VAULT,
   RUNS_ON_YUBIHSM,
-} from '../support/playbook-runs.ts';
-import { endOf, printsIn, tracesIn } from '../support/run-end.ts';
-import { everyNth, sized } from '../support/sizes.ts';
+} from '../support/playbooks/playbook-runs.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 /**
  * With one key at a time, each entry of the journal has a commit of its own, and no file changes while the folder is

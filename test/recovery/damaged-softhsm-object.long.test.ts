@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type SignalAtEntry, startCli } from '../support/built-cli.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/softhsm.ts';
+import { type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 
 /** A file has its generation, and then the type, kind and value of each attribute. Numbers have eight bytes. */
 const CLASS_AT = 31;

@@ -1,10 +1,10 @@
 /** Moves keys between devices that fail a tenth of their reading calls, as a throttled CloudHSM cluster does. */
 import { rmSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { lastJson } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { simulatedMigration } from '../support/simulated-migration.ts';
-import { sized } from '../support/sizes.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const KEYS = sized(100, 500);
 const READS = ['C_GetAttributeValue', 'C_FindObjects', 'C_Encrypt', 'C_Decrypt', 'C_Sign', 'C_WrapKey'];

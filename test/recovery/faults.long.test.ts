@@ -7,12 +7,12 @@ import { CKR } from '../../src/adapters/pkcs11/module/constants.ts';
 import { type Cryptoki, CryptokiError } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { FaultKind } from '../../src/simulators/pkcs11/faults.ts';
-import { expectMigrated } from '../support/engine-end-state.ts';
-import { keysOn, newFixture, type Role } from '../support/engine-fixture.ts';
-import { journalOf, mainPlaybook, resume, run } from '../support/engine-harness.ts';
-import type { ModuleOptions } from '../support/engine-modules.ts';
-import { type Modules, runOn } from '../support/engine-runs.ts';
-import { everyNth, sized } from '../support/sizes.ts';
+import { expectMigrated } from '../support/engine/engine-end-state.ts';
+import { keysOn, newFixture, type Role } from '../support/engine/engine-fixture.ts';
+import { journalOf, mainPlaybook, resume, run } from '../support/engine/engine-harness.ts';
+import type { ModuleOptions } from '../support/engine/engine-modules.ts';
+import { type Modules, runOn } from '../support/engine/engine-runs.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 /** The main playbook with short deadlines and delays, so that a test can wait for them. */
 function impatient(): Playbook {

@@ -6,13 +6,13 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { runKilling, withoutEmptyObjects } from '../support/killed-runs.ts';
-import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../support/object-kinds.ts';
-import { KEY, PlainModule } from '../support/plain-module.ts';
-import { sized } from '../support/sizes.ts';
-import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { runKilling, withoutEmptyObjects } from '../support/cli/killed-runs.ts';
+import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../support/modules/object-kinds.ts';
+import { KEY, PlainModule } from '../support/modules/plain-module.ts';
+import { makeSoftHsmToken, useSoftHsm } from '../support/modules/softhsm.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const PIN = 'pin-48151623';
 const KILLS = sized(2, 12);

@@ -14,7 +14,7 @@ import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { DirectCryptoki } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 import type { Personality } from '../../src/simulators/pkcs11/personality.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { expectMigrated, expectMoved, expectUntouched } from '../support/engine-end-state.ts';
+import { expectMigrated, expectMoved, expectUntouched } from '../support/engine/engine-end-state.ts';
 import {
   type Fixture,
   keysOn,
@@ -22,7 +22,7 @@ import {
   openDevices,
   openedDevices,
   type SeenKey,
-} from '../support/engine-fixture.ts';
+} from '../support/engine/engine-fixture.ts';
 import {
   changed,
   EVERY_WRITE,
@@ -32,9 +32,9 @@ import {
   resume,
   run,
   runPlan,
-} from '../support/engine-harness.ts';
-import { openModules } from '../support/engine-modules.ts';
-import { plannedOn, runOn, type StubbedRun } from '../support/engine-runs.ts';
+} from '../support/engine/engine-harness.ts';
+import { openModules } from '../support/engine/engine-modules.ts';
+import { plannedOn, runOn, type StubbedRun } from '../support/engine/engine-runs.ts';
 
 const strangersPem = (): string =>
   generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey.export({ type: 'spki', format: 'pem' }).toString();

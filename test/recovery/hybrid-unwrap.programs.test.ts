@@ -4,10 +4,10 @@
  */
 import { expect, it } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
-import { expectMigrated } from '../support/engine-end-state.ts';
-import { type Fixture, keysOn, newFixture } from '../support/engine-fixture.ts';
-import { changed, mainPlaybook, resume, run } from '../support/engine-harness.ts';
-import { type ModuleOptions, openModules } from '../support/engine-modules.ts';
+import { expectMigrated } from '../support/engine/engine-end-state.ts';
+import { type Fixture, keysOn, newFixture } from '../support/engine/engine-fixture.ts';
+import { changed, mainPlaybook, resume, run } from '../support/engine/engine-harness.ts';
+import { type ModuleOptions, openModules } from '../support/engine/engine-modules.ts';
 
 const BY_HYBRID = mainPlaybook((text) => changed(text, 'mechanism: rsa-oaep-sha1', 'mechanism: rsa-aes-kwp-sha1'));
 /** The cluster without the mechanism that unwraps the RSA-AES key wrap in one call. */

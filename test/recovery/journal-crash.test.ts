@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest';
 import { lockRun } from '../../src/journal/run-lock.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import { A_RUN, collect } from '../support/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal-folder.ts';
-import { startJournalProcess } from '../support/journal-processes.ts';
+import { A_RUN, collect } from '../support/journal/journal-fixtures.ts';
+import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
+import { startJournalProcess } from '../support/journal/journal-processes.ts';
 
 describe('a journal whose owner is killed', () => {
   it.each([5, 40, 230])('still has all entries that were reported as durable, after %i items', async (items) => {

@@ -17,8 +17,8 @@ import {
   anOutcome,
   collect,
   planItems,
-} from '../support/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal-folder.ts';
+} from '../support/journal/journal-fixtures.ts';
+import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
 
 const ITEMS = 800;
 const PAGE_BYTES = 4_096;

@@ -13,8 +13,8 @@ import { checkContent } from '../../src/journal/sqlite/journal-check.ts';
 import { JournalWriter } from '../../src/journal/sqlite/journal-writer.ts';
 import { createJournal, openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { openSqlite } from '../../src/storage/sqlite.ts';
-import { A_RUN, aCheck, aHead, anItem, planItems } from '../support/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal-folder.ts';
+import { A_RUN, aCheck, aHead, anItem, planItems } from '../support/journal/journal-fixtures.ts';
+import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
 
 const bulky = (name: string): Entry => ({ kind: 'check', name, result: 'passed', detail: 'x'.repeat(4_000) });
 

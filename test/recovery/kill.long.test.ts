@@ -6,16 +6,26 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { runKilling, withoutEmptyObjects } from '../support/killed-runs.ts';
-import { aPair, see, write } from '../support/object-kinds.ts';
-import { PlainModule } from '../support/plain-module.ts';
-import { copyHome, keyName, type SimulatedMigration, simulatedMigration } from '../support/simulated-migration.ts';
-import { sized } from '../support/sizes.ts';
-import { SOFTHSM_MODULE } from '../support/softhsm.ts';
-import { SOURCE_PIN, type SoftHsmMigration, softHsmMigration, TARGET_PIN } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-oracle.ts';
+import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { runKilling, withoutEmptyObjects } from '../support/cli/killed-runs.ts';
+import {
+  copyHome,
+  keyName,
+  type SimulatedMigration,
+  simulatedMigration,
+} from '../support/migration/simulated-migration.ts';
+import { aPair, see, write } from '../support/modules/object-kinds.ts';
+import { PlainModule } from '../support/modules/plain-module.ts';
+import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import {
+  SOURCE_PIN,
+  type SoftHsmMigration,
+  softHsmMigration,
+  TARGET_PIN,
+} from '../support/modules/softhsm-migration.ts';
+import type { SeenKey } from '../support/modules/token-oracle.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
 const KILLS = sized(3, 10);

@@ -6,12 +6,12 @@ import { describe, expect, it } from 'vitest';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { keysOn } from '../support/engine-fixture.ts';
-import { EVERY_WRITE, journalOf, rollBack } from '../support/engine-harness.ts';
-import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms-route-fixture.ts';
-import { keysInKms } from '../support/kms-route-oracle.ts';
-import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { aKmsService } from '../support/kms-service-client.ts';
+import { keysOn } from '../support/engine/engine-fixture.ts';
+import { EVERY_WRITE, journalOf, rollBack } from '../support/engine/engine-harness.ts';
+import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms/kms-route-oracle.ts';
+import { resumeKmsRoute, runKmsRoute } from '../support/kms/kms-route-runs.ts';
+import { aKmsService } from '../support/kms/kms-service-client.ts';
 
 /** Skips the proof by a second import, which takes most of the time. */
 const quick = (fixture: KmsFixture) =>

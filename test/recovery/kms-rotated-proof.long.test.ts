@@ -1,7 +1,7 @@
 /** The proof of a rotated KMS key, whose source has an earlier material, survives a kill and a resume. */
 import { expect, test } from 'vitest';
-import { type SignalAtEntry, startCli } from '../support/built-cli.ts';
-import { MigrationFixture, simulated } from '../support/migration-fixture.ts';
+import { type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const QUICK = ', wrapping-keys: 1, quotas: { GetParametersForImport: 100 }';
 const MOVE = ['to-kms', '-i', 'prefix=disk-'];

@@ -8,16 +8,16 @@ import { describe, expect, it } from 'vitest';
 import type { Counts } from '../../src/journal/journal.ts';
 import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import { type CallClock, systemClock } from '../../src/workflows/clock.ts';
-import { lastJson, startCli } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { keysOn } from '../support/engine-fixture.ts';
-import { changed, journalOf } from '../support/engine-harness.ts';
-import { runKilling } from '../support/killed-runs.ts';
-import { writeKmsDevices, writeKmsPlaybook } from '../support/kms-route-files.ts';
-import { kmsPlaybook, newKmsFixture } from '../support/kms-route-fixture.ts';
-import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms-route-oracle.ts';
-import { resumeKmsRoute, runKmsRoute } from '../support/kms-route-runs.ts';
-import { sized, soakTest } from '../support/sizes.ts';
+import { lastJson, startCli } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { runKilling } from '../support/cli/killed-runs.ts';
+import { keysOn } from '../support/engine/engine-fixture.ts';
+import { changed, journalOf } from '../support/engine/engine-harness.ts';
+import { writeKmsDevices, writeKmsPlaybook } from '../support/kms/kms-route-files.ts';
+import { kmsPlaybook, newKmsFixture } from '../support/kms/kms-route-fixture.ts';
+import { expectInKms, expectKmsMigrated, keysInKms, printOfSource } from '../support/kms/kms-route-oracle.ts';
+import { resumeKmsRoute, runKmsRoute } from '../support/kms/kms-route-runs.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 
 const MANY = sized(32, 200);
 

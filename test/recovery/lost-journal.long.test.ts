@@ -6,11 +6,11 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, trunca
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/simulators/planned-faults.ts';
-import { startCli, untilStopped } from '../support/built-cli.ts';
-import { statusOfEnded, withoutEmptyObjects } from '../support/killed-runs.ts';
-import { sized } from '../support/sizes.ts';
-import { type SoftHsmMigration, softHsmMigration } from '../support/softhsm-migration.ts';
-import type { SeenKey } from '../support/token-oracle.ts';
+import { startCli, untilStopped } from '../support/cli/built-cli.ts';
+import { statusOfEnded, withoutEmptyObjects } from '../support/cli/killed-runs.ts';
+import { type SoftHsmMigration, softHsmMigration } from '../support/modules/softhsm-migration.ts';
+import type { SeenKey } from '../support/modules/token-oracle.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const KILLS = sized(3, 15);
 const KEYS_PER_RUN = 15;

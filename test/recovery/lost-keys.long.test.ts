@@ -4,10 +4,10 @@
  */
 import { readdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { filmed, imageSampler, restore } from '../support/crash-images.ts';
-import { loseKeys } from '../support/lost-keys.ts';
-import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
-import { everyNth, sized } from '../support/sizes.ts';
+import { filmed, imageSampler, restore } from '../support/engine/crash-images.ts';
+import { loseKeys } from '../support/engine/lost-keys.ts';
+import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
 const ONE_BY_ONE = ['--yes', '--concurrency', '1'];

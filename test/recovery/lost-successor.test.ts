@@ -1,6 +1,6 @@
 /** Loses the successor of a key after files were encrypted with it, as when an HSM is restored from a backup. */
 import { expect, it } from 'vitest';
-import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbook-fixture.ts';
+import { filesToReencrypt, PlaybookFixture, REENCRYPTING } from '../support/playbooks/playbook-fixture.ts';
 
 const LOST = 'payments-0001';
 

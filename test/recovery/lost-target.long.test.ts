@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const [SOURCE, TARGET] = [simulated('source', 'pkcs11'), simulated('target', 'pkcs11')];
 

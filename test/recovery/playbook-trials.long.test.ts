@@ -3,9 +3,9 @@
  * them. CI rehearses only a few playbooks, but crashes.long.test.ts kills a run of every playbook in CI too.
  */
 import { expect, test } from 'vitest';
-import { playbooks } from '../support/playbook-fixture.ts';
-import { rehearsePlaybook } from '../support/playbook-trials.ts';
-import { sized } from '../support/sizes.ts';
+import { playbooks } from '../support/playbooks/playbook-fixture.ts';
+import { rehearsePlaybook } from '../support/playbooks/playbook-trials.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 const TRIALS = sized(1, 3);
 /** The first trial of this seed has two kills, both at changes if the playbook changes a device. */

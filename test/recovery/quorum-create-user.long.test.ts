@@ -9,12 +9,12 @@ import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { errorOf } from '../support/canary-refusals.ts';
-import { intent } from '../support/cluster-administration.ts';
-import { ClusterFixture } from '../support/cluster-run-fixture.ts';
-import { PlaybookFixture, prepareQuorum } from '../support/playbook-fixture.ts';
-import { aCeremony, type Ceremony, OfficerAtTerminal } from '../support/quorum-officers.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { intent } from '../support/cloudhsm/cluster-administration.ts';
+import { ClusterFixture } from '../support/cloudhsm/cluster-run-fixture.ts';
+import { aCeremony, type Ceremony, OfficerAtTerminal } from '../support/cloudhsm/quorum-officers.ts';
+import { PlaybookFixture, prepareQuorum } from '../support/playbooks/playbook-fixture.ts';
+import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 const PASSWORD = 'correct-horse';
 

@@ -7,10 +7,10 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { runCli } from '../support/cli-in-process.ts';
-import { rehearsePlaybook } from '../support/playbook-trials.ts';
-import { everyNth, sized } from '../support/sizes.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
+import { rehearsePlaybook } from '../support/playbooks/playbook-trials.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 vi.setConfig({ testTimeout: 1_800_000, hookTimeout: 60_000 });
 

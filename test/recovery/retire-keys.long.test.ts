@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { USAGE_ATTRIBUTES } from '../../src/keys/key-record.ts';
-import { lastJson } from '../support/built-cli.ts';
-import { errorOf } from '../support/canary-refusals.ts';
-import { aFixtureWithKeys, changeKey } from '../support/fixture-changes.ts';
+import { lastJson } from '../support/cli/built-cli.ts';
+import { aFixtureWithKeys, changeKey } from '../support/engine/fixture-changes.ts';
+import { tracesIn } from '../support/engine/run-end.ts';
 import {
   atDay,
   filesUnder,
@@ -17,9 +17,9 @@ import {
   prepareRetirement,
   REENCRYPTING,
   RETIREMENT,
-} from '../support/playbook-fixture.ts';
-import { withKeyToRetire } from '../support/playbook-runs.ts';
-import { tracesIn } from '../support/run-end.ts';
+} from '../support/playbooks/playbook-fixture.ts';
+import { withKeyToRetire } from '../support/playbooks/playbook-runs.ts';
+import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 const [STOP_ENCRYPTING, STOP_DECRYPTING] = RETIREMENT;
 const DESTROY = 'retire-keys-3-destroy.yaml';

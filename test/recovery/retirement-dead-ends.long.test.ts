@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { MigrationFixture, simulated, work } from '../support/migration-fixture.ts';
-import { atDay, filesUnder } from '../support/playbook-fixture.ts';
+import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
 
 const STATEMENT = 'elsewhere: "no other data, says Anna Berg"';
 const STATED = `inputs: { ${STATEMENT} }`;

@@ -10,7 +10,7 @@ import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
 import { keyRefOf } from '../../src/plan/sources.ts';
 import { readRunRecord } from '../../src/standing/run-record.ts';
-import { expectUntouched } from '../support/engine-end-state.ts';
+import { expectUntouched } from '../support/engine/engine-end-state.ts';
 import {
   type Fixture,
   keysOn,
@@ -18,9 +18,9 @@ import {
   type OpenedDevices,
   openDevices,
   type Role,
-} from '../support/engine-fixture.ts';
-import { EVERY_WRITE, journalOf, resume, rollBack, run } from '../support/engine-harness.ts';
-import { openModules } from '../support/engine-modules.ts';
+} from '../support/engine/engine-fixture.ts';
+import { EVERY_WRITE, journalOf, resume, rollBack, run } from '../support/engine/engine-harness.ts';
+import { openModules } from '../support/engine/engine-modules.ts';
 
 async function change(devices: OpenedDevices, role: Role, label: string, action: string): Promise<void> {
   const { device } = devices.of(role);

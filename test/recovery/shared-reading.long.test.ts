@@ -11,8 +11,8 @@ import { withDevicePool } from '../../src/session/caller.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../src/session/devices/open-devices.ts';
 import { readDevices } from '../../src/session/project/read-devices.ts';
 import type { Follow } from '../../src/session/runs/start-run.ts';
-import { MigrationFixture, preparedOnce } from '../support/migration-fixture.ts';
-import { listKeys, makeKey, refOf } from '../support/pkcs11-devices.ts';
+import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
+import { listKeys, makeKey, refOf } from '../support/pkcs11/pkcs11-devices.ts';
 
 const prepared = preparedOnce(async () => {
   const fixture = new MigrationFixture();

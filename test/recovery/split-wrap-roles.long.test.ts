@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
-import { ClusterFixture } from '../support/cluster-run-fixture.ts';
+import { ClusterFixture } from '../support/cloudhsm/cluster-run-fixture.ts';
 
 const ROLES = {
   owner: { user: 'crypto_user3' },

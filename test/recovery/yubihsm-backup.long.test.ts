@@ -22,9 +22,9 @@ import type { KeyDevice } from '../../src/device/adapter.ts';
 import { Secret } from '../../src/keys/secret.ts';
 import type { StoredObject } from '../../src/simulators/yubihsm/device-state.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { type OpenedDevices, openedDevices } from '../support/engine-fixture.ts';
-import { journalOf, planOf, type RunOptions, resume, runPlan } from '../support/engine-harness.ts';
-import { sized } from '../support/sizes.ts';
+import { type OpenedDevices, openedDevices } from '../support/engine/engine-fixture.ts';
+import { journalOf, planOf, type RunOptions, resume, runPlan } from '../support/engine/engine-harness.ts';
+import { sized } from '../support/runner/sizes.ts';
 import {
   newYubiFixture,
   objectsOn,
@@ -32,7 +32,7 @@ import {
   type YubiFixture,
   type YubiRole,
   yubiPlaybook,
-} from '../support/yubihsm-route-fixture.ts';
+} from '../support/yubihsm/yubihsm-route-fixture.ts';
 
 const WRAP_KEY = '6b65796665727279'.repeat(4);
 

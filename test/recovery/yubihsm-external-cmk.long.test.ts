@@ -9,8 +9,8 @@ import { expect, it } from 'vitest';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { capabilityNames } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
-import { journalOf } from '../support/engine-harness.ts';
-import { keysInKms } from '../support/kms-route-oracle.ts';
+import { journalOf } from '../support/engine/engine-harness.ts';
+import { keysInKms } from '../support/kms/kms-route-oracle.ts';
 import {
   labelOf,
   newYubiFixture,
@@ -20,7 +20,7 @@ import {
   type YubiFixture,
   yubiPlaybook,
   yubiPlaybookOf,
-} from '../support/yubihsm-route-fixture.ts';
+} from '../support/yubihsm/yubihsm-route-fixture.ts';
 
 const PLAYBOOK = yubiPlaybook('external-cmk');
 

@@ -6,11 +6,11 @@ import { describe, expect, it } from 'vitest';
 import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import type { YubiHsmFault } from '../../src/simulators/yubihsm/faults.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
-import { openedDevices } from '../support/engine-fixture.ts';
-import { journalOf, planOf, runPlan } from '../support/engine-harness.ts';
-import { openAccount } from '../support/kms-route-fixture.ts';
-import { keysInKms } from '../support/kms-route-oracle.ts';
-import { everyNth } from '../support/sizes.ts';
+import { openedDevices } from '../support/engine/engine-fixture.ts';
+import { journalOf, planOf, runPlan } from '../support/engine/engine-harness.ts';
+import { openAccount } from '../support/kms/kms-route-fixture.ts';
+import { keysInKms } from '../support/kms/kms-route-oracle.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import {
   labelOf,
   newYubiFixture,
@@ -20,7 +20,7 @@ import {
   resumeYubiRoute,
   type YubiFixture,
   yubiPlaybook,
-} from '../support/yubihsm-route-fixture.ts';
+} from '../support/yubihsm/yubihsm-route-fixture.ts';
 
 const ROUTES = ['yubihsm-to-kms', 'yubihsm-to-kms-symmetric'] as const;
 type Route = (typeof ROUTES)[number];

@@ -21,9 +21,9 @@ import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isShown } from '../manual/output.ts';
 import { commandsOf, type PrintedCommand } from '../manual/page.ts';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { sized, soakTest } from '../support/sizes.ts';
-import { makeSoftHsmToken } from '../support/softhsm.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-release-test-'));
 afterAll(() => rmSync(dir, { recursive: true }));

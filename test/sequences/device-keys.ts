@@ -7,9 +7,9 @@ import { FLAG } from '../../src/simulators/pkcs11/attributes.ts';
 import { type PackedObject, packObject } from '../../src/simulators/pkcs11/packed-object.ts';
 import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
-import { objectsIn } from '../support/canary-device-state.ts';
-import { aModule } from '../support/cryptoki-module.ts';
-import { template } from '../support/cryptoki-templates.ts';
+import { aModule } from '../support/pkcs11/cryptoki-module.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { objectsIn } from '../support/secrets/canary-device-state.ts';
 import type { Cipher } from './ciphers.ts';
 import { PREFIX } from './themes.ts';
 

@@ -5,8 +5,8 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { supportProgram } from '../support/support-program.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { supportProgram } from '../support/runner/support-program.ts';
 import type { CommandLine } from './fixture.ts';
 
 /** `file` is a path in dist/, and must contain `text` exactly once. */
@@ -28,7 +28,7 @@ export async function faultyBuild(replacements: readonly Replacement[]): Promise
     expect(parts.length - 1, `the number of times that ${file} contains: ${text}`).toBe(1);
     writeFileSync(path, parts.join(replacement));
   }
-  const program = join(root, 'test/support/cli-in-process.js');
-  cpSync(supportProgram('cli-in-process'), program);
+  const program = join(root, 'test/support/cli/cli-in-process.js');
+  cpSync(supportProgram('cli/cli-in-process'), program);
   return ((await import(program)) as { readonly runCli: CommandLine }).runCli;
 }

@@ -3,7 +3,7 @@ import { generateKeyPairSync, sign } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
-import { runCli, type Said } from '../support/cli-in-process.ts';
+import { runCli, type Said } from '../support/cli/cli-in-process.ts';
 import type { DeviceContents } from './device-keys.ts';
 import { type History, type Home, newHistory, type StartedRun } from './history.ts';
 import { readStore, STORES, type StoreKind } from './stores.ts';

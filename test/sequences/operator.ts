@@ -17,7 +17,7 @@
  */
 
 import { resolve } from 'node:path';
-import type { Said } from '../support/cli-in-process.ts';
+import type { Said } from '../support/cli/cli-in-process.ts';
 import { certify } from './certificates.ts';
 import type { Home } from './history.ts';
 import { commandFor, receivingHome } from './playbooks.ts';

@@ -24,8 +24,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { pasted } from '../support/pasted-block.ts';
-import { UNUSED } from '../support/working-keys.ts';
+import { pasted } from '../support/cli/pasted-block.ts';
+import { UNUSED } from '../support/yubihsm/working-keys.ts';
 import type { Fixture } from './fixture.ts';
 import {
   DEK_MANIFEST,

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { everyNth } from '../support/sizes.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { faultyBuild } from './faulty-build.ts';
 import { PLANTED_FAULTS } from './planted-faults.ts';
 import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';

@@ -1,6 +1,6 @@
 /** Runs each command of a sequence between two looks of the oracle, and throws as soon as keyferry has done wrong. */
 
-import type { Said } from '../support/cli-in-process.ts';
+import type { Said } from '../support/cli/cli-in-process.ts';
 import type { CommandLine, Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';

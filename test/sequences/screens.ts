@@ -3,7 +3,7 @@
  * target cannot hold, and consents only to the loss of uses and restrictions that it does not have.
  */
 import { rmSync } from 'node:fs';
-import type { Said } from '../support/cli-in-process.ts';
+import type { Said } from '../support/cli/cli-in-process.ts';
 import { switchOnInHsm } from './device-keys.ts';
 import type { Operator } from './operator.ts';
 import { editPapers } from './papers.ts';

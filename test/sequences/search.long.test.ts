@@ -1,6 +1,6 @@
 /** Plays the pinned sequences, each job without a disturbance, and a few generated sequences. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { everyNth } from '../support/sizes.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
 import { PINNED_SEQUENCES } from './pinned-sequences.ts';

@@ -6,7 +6,7 @@ import { pemBlock } from '../../src/encoding/pem.ts';
 import { KeyStore } from '../../src/simulators/kms/key-store.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
 import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms-route-files.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { certificateFor } from './certificates.ts';
 import {
   type DeviceContents,

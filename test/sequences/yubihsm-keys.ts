@@ -6,8 +6,8 @@ import { OBJECT_TYPE, ORIGIN } from '../../src/adapters/yubihsm/wire/objects.ts'
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { generateAsymmetric } from '../../src/simulators/yubihsm/key-material.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { setAudit, sign } from '../support/working-keys.ts';
-import { DeviceClient, loginAs, withId } from '../support/yubihsm-device-client.ts';
+import { setAudit, sign } from '../support/yubihsm/working-keys.ts';
+import { DeviceClient, loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 import { type DeviceContents, type DeviceKey, hex, type Use } from './device-keys.ts';
 import { type KeySpec, PREFIX } from './themes.ts';
 

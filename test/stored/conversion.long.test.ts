@@ -2,8 +2,8 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openSqlite } from '../../src/storage/sqlite.ts';
-import { startCli } from '../support/built-cli.ts';
-import { openSample } from '../support/stored-sample.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { openSample } from '../support/repository/stored-sample.ts';
 
 test('a process does not convert a simulated device while another one does, and says so after ten seconds', async () => {
   const { dir } = await openSample('b476b39f/finished');

@@ -2,9 +2,9 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { people } from '../support/approval-people.ts';
-import { atDay } from '../support/playbook-fixture.ts';
-import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+import { people } from '../support/migration/approval-people.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const KEYS = 4;
 const OPTIONS = ['-i', 'elsewhere=nothing, says Anna', '--yes'];

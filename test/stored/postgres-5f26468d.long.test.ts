@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { PostgresServer } from '../support/postgres.ts';
-import { done, openSample } from '../support/stored-sample.ts';
+import { PostgresServer } from '../support/hosts/postgres.ts';
+import { done, openSample } from '../support/repository/stored-sample.ts';
 
 test('journals of release 5f26468d in PostgreSQL can be read, and a new machine finishes the paused run', async () => {
   const sample = await openSample('5f26468d/postgres');

@@ -4,8 +4,8 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { REPOSITORY } from '../support/built-cli.ts';
-import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 async function installed(name: string): Promise<StoredSample> {
   const sample = await openSample(`97c406a7/${name}`, { NOTEBOOK_PASSWORD: 'open sesame' });

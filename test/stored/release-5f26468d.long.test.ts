@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const open = (name: string): Promise<StoredSample> => openSample(`5f26468d/${name}`);
 const lineOf = async ({ dir }: StoredSample, name: string): Promise<string> =>

@@ -2,7 +2,7 @@
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const open = (name: string): Promise<StoredSample> => openSample(`853354b1/${name}`);
 const read = ({ dir }: StoredSample, name: string): Promise<string> => readFile(join(dir, name), 'utf8');

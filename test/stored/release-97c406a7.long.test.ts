@@ -2,7 +2,7 @@ import { sign } from 'node:crypto';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { done, openSample, type StoredSample } from '../support/stored-sample.ts';
+import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const open = (name: string): Promise<StoredSample> => openSample(`97c406a7/${name}`);
 const textOf = ({ dir }: StoredSample, name: string): Promise<string> => readFile(join(dir, name), 'utf8');

@@ -1,8 +1,8 @@
 import { readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { startCli } from '../support/built-cli.ts';
-import { openSample, type StoredSample } from '../support/stored-sample.ts';
+import { startCli } from '../support/cli/built-cli.ts';
+import { openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const open = (name: string): Promise<StoredSample> => openSample(`b476b39f/${name}`);
 

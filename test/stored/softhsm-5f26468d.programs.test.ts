@@ -2,9 +2,9 @@ import { createPrivateKey } from 'node:crypto';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { CK, CLASS, KEY, PlainModule } from '../support/plain-module.ts';
-import { makeSoftHsmToken, useSoftHsm } from '../support/softhsm.ts';
-import { done, openSample } from '../support/stored-sample.ts';
+import { CK, CLASS, KEY, PlainModule } from '../support/modules/plain-module.ts';
+import { makeSoftHsmToken, useSoftHsm } from '../support/modules/softhsm.ts';
+import { done, openSample } from '../support/repository/stored-sample.ts';
 
 const PIN = 'spare-pin-1234';
 

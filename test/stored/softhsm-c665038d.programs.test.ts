@@ -1,7 +1,7 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'vitest';
-import { openSample } from '../support/stored-sample.ts';
+import { openSample } from '../support/repository/stored-sample.ts';
 
 test('a run of release c665038d between two SoftHSM tokens can be verified and rolled back', async () => {
   const env = { SOURCE_PIN: 'src-pin-48151623', TARGET_PIN: 'dst-pin-42108151', SOFTHSM2_CONF: 'softhsm2.conf' };

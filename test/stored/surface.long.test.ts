@@ -11,7 +11,7 @@ import {
   migrationFields,
   outputFields,
   playbookInputs,
-} from '../support/surface.ts';
+} from '../support/repository/surface.ts';
 
 type Section =
   | 'commands'

@@ -12,8 +12,8 @@ import { openKeyMgmtUtil } from '../../src/simulators/consoles/key-mgmt-util/ope
 import { openLunaClient } from '../../src/simulators/consoles/luna-client/open-luna-client.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';
 
-import { aFixture, consoleCluster, keyHandleIn, PASSWORDS } from '../support/console-fixture.ts';
-import { aLunaFixture, anAesKey, importedHandle, PIN } from '../support/luna-client-fixture.ts';
+import { aFixture, consoleCluster, keyHandleIn, PASSWORDS } from '../support/cloudhsm/console-fixture.ts';
+import { aLunaFixture, anAesKey, importedHandle, PIN } from '../support/cloudhsm/luna-client-fixture.ts';
 
 const START = process.cwd();
 let folder = '';

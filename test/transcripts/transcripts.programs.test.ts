@@ -11,9 +11,9 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { EDITIONS } from '../../src/simulators/consoles/editions.ts';
-import { CanarySearch, filesBelow, text } from '../support/canary-search.ts';
-import { simulatedKeys } from '../support/canary-simulated-keys.ts';
-import { type Exchange, runTranscript, type Slip } from '../support/console-transcript.ts';
+import { type Exchange, runTranscript, type Slip } from '../support/cloudhsm/console-transcript.ts';
+import { CanarySearch, filesBelow, text } from '../support/secrets/canary-search.ts';
+import { simulatedKeys } from '../support/secrets/canary-simulated-keys.ts';
 
 const read = (name: string): string => readFileSync(join(import.meta.dirname, name), 'utf8');
 const START = process.cwd();

@@ -1,7 +1,7 @@
 /** The memory of a command follows from these bytes for each key, see docs/benchmark.md. */
 import { execFileSync } from 'node:child_process';
 import { beforeAll, expect, test } from 'vitest';
-import { supportProgram } from '../support/support-program.ts';
+import { supportProgram } from '../support/runner/support-program.ts';
 
 /**
  * Nothing else may change the heap between two collections. A compiler in the background keeps a value alive until it
@@ -12,7 +12,7 @@ const QUIET_HEAP = ['--expose-gc', '--single-threaded', '--no-opt', '--no-flush-
 let bytes: Record<string, number>;
 
 beforeAll(() => {
-  const args = [...QUIET_HEAP, supportProgram('bytes-per-key-main')];
+  const args = [...QUIET_HEAP, supportProgram('engine/bytes-per-key-main')];
   bytes = JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
 });
 

@@ -13,11 +13,10 @@ import type { Block, Step } from '../../src/playbook/model.ts';
 import { ApprovalGate, type ApprovalRun, type GateKeeper } from '../../src/workflows/calls/approval-gate.ts';
 import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
 import { Suspension } from '../../src/workflows/calls/suspension.ts';
-
-import { type Person, people } from '../support/approval-people.ts';
-import { aHead, planItems } from '../support/journal-fixtures.ts';
-import { aFolder } from '../support/journal-folder.ts';
-import { aPlanHead } from '../support/report-journal.ts';
+import { aHead, planItems } from '../support/journal/journal-fixtures.ts';
+import { aFolder } from '../support/journal/journal-folder.ts';
+import { aPlanHead } from '../support/journal/report-journal.ts';
+import { type Person, people } from '../support/migration/approval-people.ts';
 
 const { person, remove } = people();
 afterAll(remove);

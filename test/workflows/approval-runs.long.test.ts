@@ -6,12 +6,18 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import type { RunHandle, RunResult } from '../../src/workflows/engine.ts';
-import { people } from '../support/approval-people.ts';
-import { approvalsAdded, approvalsOf, approveAll, removeSource, runToApproval } from '../support/approval-runs.ts';
-import { expectMigrated, expectUntouched } from '../support/engine-end-state.ts';
-import { type Fixture, keysOn, newFixture } from '../support/engine-fixture.ts';
-import { changed, EVERY_WRITE, journalOf, NOBODY, resume } from '../support/engine-harness.ts';
-import { everyNth } from '../support/sizes.ts';
+import {
+  approvalsAdded,
+  approvalsOf,
+  approveAll,
+  removeSource,
+  runToApproval,
+} from '../support/engine/approval-runs.ts';
+import { expectMigrated, expectUntouched } from '../support/engine/engine-end-state.ts';
+import { type Fixture, keysOn, newFixture } from '../support/engine/engine-fixture.ts';
+import { changed, EVERY_WRITE, journalOf, NOBODY, resume } from '../support/engine/engine-harness.ts';
+import { people } from '../support/migration/approval-people.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 // Each test runs a migration several times, and other tests use the same two cores.
 const { person, remove } = people();

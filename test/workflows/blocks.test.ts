@@ -16,9 +16,9 @@ import {
   refuse,
   routePlaybook,
   type Script,
-} from '../support/engine-fakes.ts';
-import { type FakeKey, fakeRecord } from '../support/fake-device.ts';
-import { ACTIONS, anAction, anExpression, anOutput, aStep, theKey } from '../support/plan-playbook.ts';
+} from '../support/engine/engine-fakes.ts';
+import { type FakeKey, fakeRecord } from '../support/engine/fake-device.ts';
+import { ACTIONS, anAction, anExpression, anOutput, aStep, theKey } from '../support/playbooks/plan-playbook.ts';
 
 const NOTHING_LEFT = ['key-1', 'key-2', 'key-3'];
 

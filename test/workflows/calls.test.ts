@@ -18,9 +18,9 @@ import {
   refuse,
   routePlaybook,
   type Script,
-} from '../support/engine-fakes.ts';
-import { fakeRecord } from '../support/fake-device.ts';
-import { anAction, anOutput, aStep } from '../support/plan-playbook.ts';
+} from '../support/engine/engine-fakes.ts';
+import { fakeRecord } from '../support/engine/fake-device.ts';
+import { anAction, anOutput, aStep } from '../support/playbooks/plan-playbook.ts';
 
 const QUICK: Retry = { attempts: null, backoff: 'fixed', delayMs: 1 };
 

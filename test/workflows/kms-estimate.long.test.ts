@@ -6,11 +6,11 @@ import { expect, it } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';
-import { keysOn } from '../support/engine-fixture.ts';
-import { changed, planOf, runPlan } from '../support/engine-harness.ts';
-import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms-route-fixture.ts';
-import { expectInKms } from '../support/kms-route-oracle.ts';
-import { sized } from '../support/sizes.ts';
+import { keysOn } from '../support/engine/engine-fixture.ts';
+import { changed, planOf, runPlan } from '../support/engine/engine-harness.ts';
+import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms/kms-route-fixture.ts';
+import { expectInKms } from '../support/kms/kms-route-oracle.ts';
+import { sized } from '../support/runner/sizes.ts';
 
 interface VirtualClock extends CallClock {
   /** Returns the same devices, but the clock stands still during each of their calls. */

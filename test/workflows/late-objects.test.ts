@@ -14,9 +14,9 @@ import {
   noAnswer,
   refuse,
   routePlaybook,
-} from '../support/engine-fakes.ts';
-import { fakeRecord } from '../support/fake-device.ts';
-import { skippingClock } from '../support/skipping-clock.ts';
+} from '../support/engine/engine-fakes.ts';
+import { fakeRecord } from '../support/engine/fake-device.ts';
+import { skippingClock } from '../support/engine/skipping-clock.ts';
 
 const MINUTE = 60_000;
 const LATE = { state: 'absent', appearsWithinMs: 5 * MINUTE } as const;

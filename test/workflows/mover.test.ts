@@ -8,9 +8,9 @@ import { systemClock } from '../../src/workflows/clock.ts';
 import type { MoveItem } from '../../src/workflows/run/move-item.ts';
 import { Mover } from '../../src/workflows/run/mover.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
-import { routePlaybook } from '../support/engine-fakes.ts';
-import { A_RUN, aHead, anItem, planItem } from '../support/journal-fixtures.ts';
-import { aFolder } from '../support/journal-folder.ts';
+import { routePlaybook } from '../support/engine/engine-fakes.ts';
+import { A_RUN, aHead, anItem, planItem } from '../support/journal/journal-fixtures.ts';
+import { aFolder } from '../support/journal/journal-folder.ts';
 
 const items = (names: readonly string[]): PlanItem[] =>
   names.map((name, index) => ({ ...planItem(index), source: { kind: 'file', path: name, size: 1 } }));

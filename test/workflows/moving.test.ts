@@ -17,8 +17,8 @@ import {
   refuse,
   routePlaybook,
   type Script,
-} from '../support/engine-fakes.ts';
-import { anExpression } from '../support/plan-playbook.ts';
+} from '../support/engine/engine-fakes.ts';
+import { anExpression } from '../support/playbooks/plan-playbook.ts';
 
 const policy = (rest: Partial<Policy>): Policy => ({ concurrency: 4, ramp: [{ share: 1 }], stopWhen: null, ...rest });
 

@@ -6,8 +6,8 @@ import { type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
 import type { EarlierCall } from '../../src/workflows/step/earlier-calls.ts';
 import { ValueChain } from '../../src/workflows/step/expiring-values.ts';
-import { done, fakeFixture, keysNamed, lostReply, type Script, type Told } from '../support/engine-fakes.ts';
-import { ACTIONS, anAction, anOutput, aPlaybook, aStep, takes, theKey } from '../support/plan-playbook.ts';
+import { done, fakeFixture, keysNamed, lostReply, type Script, type Told } from '../support/engine/engine-fakes.ts';
+import { ACTIONS, anAction, anOutput, aPlaybook, aStep, takes, theKey } from '../support/playbooks/plan-playbook.ts';
 
 const key = { type: 'key', lifetime: 'permanent', description: 'a key' } as const;
 const once = { type: 'artifact', lifetime: 'once', description: 'good once' } as const;

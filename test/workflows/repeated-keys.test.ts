@@ -1,8 +1,8 @@
 /** Tests keys that another run creates on the same device, while the first run does not know about that run. */
 import { describe, expect, it } from 'vitest';
 import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { type FakeFixture, fakeFixture, lost, type Script } from '../support/engine-fakes.ts';
-import type { FakeKey } from '../support/fake-device.ts';
+import { type FakeFixture, fakeFixture, lost, type Script } from '../support/engine/engine-fakes.ts';
+import type { FakeKey } from '../support/engine/fake-device.ts';
 
 /** While this run cleans up, another run creates a copy of the same key. */
 const bringing = (fixture: () => FakeFixture, copy: FakeKey): Script => ({

@@ -5,8 +5,8 @@ import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { RunState } from '../../src/workflows/run/run.machine.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { resultOf } from '../../src/workflows/run/run-result.ts';
-import { anItem } from '../support/journal-fixtures.ts';
-import { aJournal } from '../support/journal-folder.ts';
+import { anItem } from '../support/journal/journal-fixtures.ts';
+import { aJournal } from '../support/journal/journal-folder.ts';
 
 interface Ending {
   readonly state: RunState;

@@ -18,9 +18,9 @@ import {
   refuse,
   routePlaybook,
   type Script,
-} from '../support/engine-fakes.ts';
-import { halfWay, narrow } from '../support/engine-half-way.ts';
-import { ACTIONS, anOutput, aStep } from '../support/plan-playbook.ts';
+} from '../support/engine/engine-fakes.ts';
+import { halfWay, narrow } from '../support/engine/engine-half-way.ts';
+import { ACTIONS, anOutput, aStep } from '../support/playbooks/plan-playbook.ts';
 
 const NAMES = ['key-1', 'key-2', 'key-3'];
 

@@ -1,8 +1,8 @@
 /** Tests runs that another process resumes, and runs whose failed keys are retried. */
 import { describe, expect, it } from 'vitest';
-import { fakeFixture, lost, lostAfterCallFor, refuse } from '../support/engine-fakes.ts';
-import { halfWay, narrow } from '../support/engine-half-way.ts';
-import { fakeDevice } from '../support/fake-device.ts';
+import { fakeFixture, lost, lostAfterCallFor, refuse } from '../support/engine/engine-fakes.ts';
+import { halfWay, narrow } from '../support/engine/engine-half-way.ts';
+import { fakeDevice } from '../support/engine/fake-device.ts';
 
 const NAMES = ['key-1', 'key-2', 'key-3'];
 

@@ -9,9 +9,9 @@ import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
 import { type GuardedRun, guardWrappingKeys } from '../../src/workflows/checks/wrapping-guard.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
-import { routePlaybook } from '../support/engine-fakes.ts';
-import { type FakeKey, fakeDevice, fakeRecord } from '../support/fake-device.ts';
-import { SALT } from '../support/plan-making.ts';
+import { routePlaybook } from '../support/engine/engine-fakes.ts';
+import { type FakeKey, fakeDevice, fakeRecord } from '../support/engine/fake-device.ts';
+import { SALT } from '../support/playbooks/plan-making.ts';
 
 interface Guarded {
   /** `unwrapping`: the key on the target. `wrapping`: the key on the source that has the name of the wrapping key. */

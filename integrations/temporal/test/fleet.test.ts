@@ -1,6 +1,6 @@
 /** A fleet at three sites on a real Temporal server, with killed workers, a killed server, and a site that is down. */
 import { expect, onTestFinished, test } from 'vitest';
-import { sized } from '../../../test/support/sizes.ts';
+import { sized } from '../../../test/support/runner/sizes.ts';
 import { DAY_MS, FleetFixture } from './support/fleet-fixture.ts';
 import { searchServer } from './support/history-search.ts';
 import type { MigrationFixture } from './support/migration-fixture.ts';

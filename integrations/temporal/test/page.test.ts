@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readFences } from '../../../test/support/markdown.ts';
+import { readFences } from '../../../test/support/repository/markdown.ts';
 import { DAY_MS, FleetFixture } from './support/fleet-fixture.ts';
 import { searchServer } from './support/history-search.ts';
 

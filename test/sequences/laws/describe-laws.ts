@@ -1,6 +1,6 @@
 /** Defines the tests of the five laws for some rows. The laws of a row share one whole migration. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { sized } from '../../support/sizes.ts';
+import { sized } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';

@@ -1,6 +1,6 @@
 /** Describes the end of a migration without its random values, so that two ends can be compared. */
 import type { CheckDocument } from '../../../src/report/documents.ts';
-import type { Said } from '../../support/cli-in-process.ts';
+import type { Said } from '../../support/cli/cli-in-process.ts';
 import type { DeviceKey } from '../device-keys.ts';
 import { filesIn } from '../papers.ts';
 import type { Referee } from '../referee.ts';

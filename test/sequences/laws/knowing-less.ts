@@ -5,7 +5,7 @@
  * Each state is checked again after each loss of knowledge, and with one of the reads that can fail.
  */
 import { vi } from 'vitest';
-import type { Said } from '../../support/cli-in-process.ts';
+import type { Said } from '../../support/cli/cli-in-process.ts';
 import type { Player } from '../player.ts';
 import { BUG, type Referee } from '../referee.ts';
 import { shuffled } from './covering-array.ts';

@@ -5,7 +5,7 @@
  * dates and the next step. That step is never a command which has just changed nothing, unless a person must act first.
  */
 import type { MigrationDocument, OpenTask } from '../../../src/report/documents.ts';
-import { migrateByLibrary } from '../../support/library-migrate.ts';
+import { migrateByLibrary } from '../../support/cli/library-migrate.ts';
 import type { Referee } from '../referee.ts';
 import { isToken } from '../stores.ts';
 import { CHECK, itemsOf } from './end.ts';

@@ -1,6 +1,6 @@
 /** Destroys the old keys. If some cannot be switched off, the operator follows the screens and pastes their blocks. */
-import { MAIN } from '../../support/built-cli.ts';
-import { lastBlockOn } from '../../support/pasted-block.ts';
+import { MAIN } from '../../support/cli/built-cli.ts';
+import { lastBlockOn } from '../../support/cli/pasted-block.ts';
 import { Operator } from '../operator.ts';
 import { pasteIntoMigration } from '../papers.ts';
 import type { Player } from '../player.ts';

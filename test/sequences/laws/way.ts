@@ -1,8 +1,8 @@
 /** Runs `migrate` in the way of a row: in waves, from a plan file, with signatures, by the library, or killed. */
-import { MAIN } from '../../support/built-cli.ts';
-import type { Said } from '../../support/cli-in-process.ts';
-import { migrateByLibrary } from '../../support/library-migrate.ts';
-import { supportProgram } from '../../support/support-program.ts';
+import { MAIN } from '../../support/cli/built-cli.ts';
+import type { Said } from '../../support/cli/cli-in-process.ts';
+import { migrateByLibrary } from '../../support/cli/library-migrate.ts';
+import { supportProgram } from '../../support/runner/support-program.ts';
 import type { CommandLine } from '../fixture.ts';
 import { Operator } from '../operator.ts';
 import { WAVES } from '../papers.ts';
@@ -99,6 +99,6 @@ export class Way {
 
   get #killed(): CommandLine {
     const nth = this.kills === 0 ? (this.#options.killAt ?? 1) : 1;
-    return killedAt(nth, this.#features.library ? supportProgram('library-migrate-main') : MAIN);
+    return killedAt(nth, this.#features.library ? supportProgram('cli/library-migrate-main') : MAIN);
   }
 }

@@ -8,7 +8,7 @@ import {
   statementText,
 } from '../../../src/approvals/statement.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { type Person, people } from '../../support/approval-people.ts';
+import { type Person, people } from '../../support/migration/approval-people.ts';
 
 const { person, remove } = people();
 afterAll(remove);

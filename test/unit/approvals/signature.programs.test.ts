@@ -7,7 +7,7 @@ import {
   readApproverKey,
   signatureBytes,
 } from '../../../src/keys/signing-key.ts';
-import { people } from '../../support/approval-people.ts';
+import { people } from '../../support/migration/approval-people.ts';
 
 const { person, remove } = people();
 afterAll(remove);

@@ -9,7 +9,7 @@ import {
   statementText,
   subjectOf,
 } from '../../../src/approvals/statement.ts';
-import { aPlanHead } from '../../support/report-journal.ts';
+import { aPlanHead } from '../../support/journal/report-journal.ts';
 
 const ABOUT = { action: 'cluster.unwrap-key', playbook: 'a-to-b', devices: 'lab', keys: '3 of 4 will move' };
 const FACTS = {

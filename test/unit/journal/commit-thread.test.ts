@@ -6,8 +6,8 @@ import type { EntryRow, RowGroup } from '../../../src/journal/sqlite/commit-grou
 import { CommitThread } from '../../../src/journal/sqlite/commit-thread.ts';
 import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { A_RUN, aCall, aCheck, anIntent, anItem, anOutcome, collect } from '../../support/journal-fixtures.ts';
-import { aFolder, aJournal } from '../../support/journal-folder.ts';
+import { A_RUN, aCall, aCheck, anIntent, anItem, anOutcome, collect } from '../../support/journal/journal-fixtures.ts';
+import { aFolder, aJournal } from '../../support/journal/journal-folder.ts';
 
 const row = (seq: number, more: Partial<EntryRow> = {}): EntryRow => ({
   seq,

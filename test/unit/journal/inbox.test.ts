@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { type Inbox, openInbox, postToInbox } from '../../../src/journal/inbox.ts';
 import type { InboxMessage } from '../../../src/journal/owned-run.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 const cancel = (by: string) => ({ kind: 'cancel', by }) as const;
 

@@ -6,8 +6,8 @@ import { entryRow } from '../../../src/journal/sqlite/journal-writer.ts';
 import { JOURNAL_FILE, versionOf } from '../../../src/journal/sqlite/schema.ts';
 import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
 import { userVersion } from '../../../src/storage/sqlite.ts';
-import { A_RUN, aCall, aCheck, aHead, anIntent, anItem, anOutcome } from '../../support/journal-fixtures.ts';
-import { aJournal } from '../../support/journal-folder.ts';
+import { A_RUN, aCall, aCheck, aHead, anIntent, anItem, anOutcome } from '../../support/journal/journal-fixtures.ts';
+import { aJournal } from '../../support/journal/journal-folder.ts';
 
 async function aClosedJournal(version?: number) {
   const { dir, journal } = await aJournal();

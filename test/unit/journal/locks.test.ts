@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lockRun } from '../../../src/journal/run-lock.ts';
 import { refreshRun } from '../../../src/journal/run-store.ts';
-import { A_RUN } from '../../support/journal-fixtures.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { A_RUN } from '../../support/journal/journal-fixtures.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 describe('the lock of a run', () => {
   it('is refused while another owner has it, and names the owner', async () => {

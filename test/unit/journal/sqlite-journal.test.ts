@@ -13,8 +13,8 @@ import {
   collect,
   planItem,
   planItems,
-} from '../../support/journal-fixtures.ts';
-import { aFolder, aJournal } from '../../support/journal-folder.ts';
+} from '../../support/journal/journal-fixtures.ts';
+import { aFolder, aJournal } from '../../support/journal/journal-folder.ts';
 
 const NOTHING = { total: 10, pending: 10, migrated: 0, skipped: 0, failed: 0, needsAttention: 0 };
 

@@ -5,8 +5,8 @@ import { postToInbox } from '../../../src/journal/inbox.ts';
 import type { InboxMessage } from '../../../src/journal/owned-run.ts';
 import { openRunStore } from '../../../src/journal/run-store.ts';
 import { openHome } from '../../../src/storage/home.ts';
-import { aCheck, aHead, planItems } from '../../support/journal-fixtures.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { aCheck, aHead, planItems } from '../../support/journal/journal-fixtures.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 async function aStore() {
   const path = join(await aFolder(), 'home');

@@ -5,7 +5,7 @@ import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { openSqlite, sqliteCode, stateError, withoutExperimentalWarning } from '../../../src/storage/sqlite.ts';
 import { createPrivateFile } from '../../../src/storage/write-file.ts';
 
-import { aFolder } from '../../support/journal-folder.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 describe('SQLite', () => {
   const openFile = async (readOnly = false) => {

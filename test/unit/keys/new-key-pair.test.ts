@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { newKeyPair } from '../../../src/keys/new-key-pair.ts';
-import { REPOSITORY } from '../../support/built-cli.ts';
+import { REPOSITORY } from '../../support/cli/built-cli.ts';
 
 test.each([{ namedCurve: 'secp384r1' }, { modulusLength: 2048 }])('generates two halves that fit: %o', (options) => {
   const { privateKey, publicKey } = newKeyPair(options);

@@ -3,8 +3,16 @@ import { judgeRetirement } from '../../../src/ledger/gate/waiting-time.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../src/plan-model/model.ts';
 import { placesIn } from '../../../src/standing/places.ts';
-import { arrived, aStepLine, found, ledgerAfter, listedFile, recordedRun, stored } from '../../support/ledger-runs.ts';
-import { aPlanItem, aRecord } from '../../support/report-journal.ts';
+import {
+  arrived,
+  aStepLine,
+  found,
+  ledgerAfter,
+  listedFile,
+  recordedRun,
+  stored,
+} from '../../support/journal/ledger-runs.ts';
+import { aPlanItem, aRecord } from '../../support/journal/report-journal.ts';
 
 const plain = aRecord('payments-1', { attributes: { encrypt: true, decrypt: true } });
 const key = { ...plain, locator: { ...plain.locator, fingerprint: { method: 'digest', value: 'ab' } } } as const;

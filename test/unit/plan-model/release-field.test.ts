@@ -7,7 +7,7 @@ import { releaseKeys, type Stage } from '../../../src/migration/stage.ts';
 import { pinOf } from '../../../src/plan/pinned-items.ts';
 import type { SavedStage } from '../../../src/plan-model/migration-plan.ts';
 import { type Plan, releaseItems } from '../../../src/plan-model/model.ts';
-import { planned } from '../../support/plan-making.ts';
+import { planned } from '../../support/playbooks/plan-making.ts';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage: () => void = runInNewContext('gc');

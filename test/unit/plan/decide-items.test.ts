@@ -3,8 +3,8 @@ import type { Finding } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
 import type { Step } from '../../../src/playbook/model.ts';
-import { type FakeDeviceOptions, fakeRecord } from '../../support/fake-device.ts';
-import { planned, SALT } from '../../support/plan-making.ts';
+import { type FakeDeviceOptions, fakeRecord } from '../../support/engine/fake-device.ts';
+import { planned, SALT } from '../../support/playbooks/plan-making.ts';
 import {
   ACTIONS,
   anAction,
@@ -17,7 +17,7 @@ import {
   ofKey,
   PLACE,
   theKey,
-} from '../../support/plan-playbook.ts';
+} from '../../support/playbooks/plan-playbook.ts';
 
 const over = (where: ReturnType<typeof ofKey> | null) => ({
   kind: 'keys' as const,

@@ -6,9 +6,9 @@ import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
 import { bindContracts, contractRoles } from '../../../src/playbook/bind-contracts.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
-import { ADAPTERS } from '../../support/adapters.ts';
-import { fakeRecord } from '../../support/fake-device.ts';
-import { PLAYBOOKS } from '../../support/playbook-fixture.ts';
+import { ADAPTERS } from '../../support/engine/adapters.ts';
+import { fakeRecord } from '../../support/engine/fake-device.ts';
+import { PLAYBOOKS } from '../../support/playbooks/playbook-fixture.ts';
 
 async function shipped(name: string): Promise<Playbook> {
   const playbook = await readPlaybook(join(PLAYBOOKS, `${name}.yaml`));

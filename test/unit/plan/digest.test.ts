@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest';
 import type { Curve } from '../../../src/keys/key-record.ts';
 import { digestDocument, documentDigest, hashItems, itemLine, pinnedDocument } from '../../../src/plan-model/digest.ts';
 import type { PlanHead } from '../../../src/plan-model/model.ts';
-import type { FakeKey } from '../../support/fake-device.ts';
-import { type PlanSetup, planned, theFakes } from '../../support/plan-making.ts';
-import { ACTIONS, aPlaybook, aStep } from '../../support/plan-playbook.ts';
+import type { FakeKey } from '../../support/engine/fake-device.ts';
+import { type PlanSetup, planned, theFakes } from '../../support/playbooks/plan-making.ts';
+import { ACTIONS, aPlaybook, aStep } from '../../support/playbooks/plan-playbook.ts';
 
 const keys: FakeKey[] = [
   { label: 'b', id: '02' },

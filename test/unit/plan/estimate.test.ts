@@ -6,9 +6,9 @@ import { estimate } from '../../../src/plan/estimate.ts';
 import { mayRun } from '../../../src/plan/preview-arguments.ts';
 import type { Step } from '../../../src/playbook/model.ts';
 import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
-import { ADAPTERS } from '../../support/adapters.ts';
-import { REPOSITORY } from '../../support/built-cli.ts';
-import { fakeDevice } from '../../support/fake-device.ts';
+import { REPOSITORY } from '../../support/cli/built-cli.ts';
+import { ADAPTERS } from '../../support/engine/adapters.ts';
+import { fakeDevice } from '../../support/engine/fake-device.ts';
 
 const QUOTAS = { ...DEFAULT_QUOTAS, GetParametersForImport: 0.25 };
 

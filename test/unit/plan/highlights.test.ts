@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { keyDifference } from '../../../src/keys/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../../../src/plan/highlights.ts';
-import { aPlanHead, aPlanItem, aRecord } from '../../support/report-journal.ts';
+import { aPlanHead, aPlanItem, aRecord } from '../../support/journal/report-journal.ts';
 
 test('lost uses and locked copies are final, and no other difference gets lost', () => {
   const head = aPlanHead({

@@ -1,6 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { planned, theFakes } from '../../support/plan-making.ts';
-import { ACTIONS, anExpression, anInput, aPlaybook, aStep, mainSteps, ofKey } from '../../support/plan-playbook.ts';
+import { planned, theFakes } from '../../support/playbooks/plan-making.ts';
+import {
+  ACTIONS,
+  anExpression,
+  anInput,
+  aPlaybook,
+  aStep,
+  mainSteps,
+  ofKey,
+} from '../../support/playbooks/plan-playbook.ts';
 
 describe('steps that may not run', () => {
   test('a condition on the key is evaluated', async () => {

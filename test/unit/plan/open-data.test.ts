@@ -4,8 +4,8 @@ import { openDataWarnings } from '../../../src/plan/open-data.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
 import { packagedPlaybook } from '../../../src/session/package-files.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
-import { arrived, ledgerAfter, listedFile, recordedRun, stored } from '../../support/ledger-runs.ts';
-import { aRecord } from '../../support/report-journal.ts';
+import { arrived, ledgerAfter, listedFile, recordedRun, stored } from '../../support/journal/ledger-runs.ts';
+import { aRecord } from '../../support/journal/report-journal.ts';
 
 const KEYS = ['moved', 'listed', 'unlisted'].map((label) => aRecord(label, { attributes: { decrypt: true } }));
 const planned = (items: readonly { readonly item: PlanItem }[], action: PlanItem['action'] = 'move') =>

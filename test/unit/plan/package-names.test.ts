@@ -3,7 +3,13 @@
  * known before the run.
  */
 import { expect, test } from 'vitest';
-import { forCloudPackages, makeToken, PACKAGING, PlaybookFixture, withTokens } from '../../support/playbook-fixture.ts';
+import {
+  forCloudPackages,
+  makeToken,
+  PACKAGING,
+  PlaybookFixture,
+  withTokens,
+} from '../../support/playbooks/playbook-fixture.ts';
 
 const KEK = 'https://h.managedhsm.azure.net/keys/kek/0123';
 

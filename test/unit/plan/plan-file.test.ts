@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { isPlanFile, readPlanFile, writePlanFile } from '../../../src/plan/plan-file.ts';
 import { ItemsHash, itemLine } from '../../../src/plan-model/digest.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
-import { aFolder, type MadePlan, planned } from '../../support/plan-making.ts';
+import { aFolder, type MadePlan, planned } from '../../support/playbooks/plan-making.ts';
 
 const keys = [
   { label: 'a', id: '01' },

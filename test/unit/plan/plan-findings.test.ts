@@ -7,7 +7,7 @@ import { createCelEnvironment } from '../../../src/playbook/cel-environment.ts';
 import { compileCondition } from '../../../src/playbook/condition.ts';
 import type { Expression, Playbook, Step } from '../../../src/playbook/model.ts';
 import { fromJson, Problems } from '../../../src/playbook/source-tree.ts';
-import { aFolder, planned } from '../../support/plan-making.ts';
+import { aFolder, planned } from '../../support/playbooks/plan-making.ts';
 import {
   ACTIONS,
   anAction,
@@ -20,7 +20,7 @@ import {
   ofKey,
   PLACE,
   theKey,
-} from '../../support/plan-playbook.ts';
+} from '../../support/playbooks/plan-playbook.ts';
 
 const keys = [{ label: 'a' }];
 

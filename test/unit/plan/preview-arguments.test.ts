@@ -12,7 +12,7 @@ import {
   aStep,
   literal,
   theKey,
-} from '../../support/plan-playbook.ts';
+} from '../../support/playbooks/plan-playbook.ts';
 
 const scope: Scope = {
   inputs: { bits: 2048, gone: null },

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { lockedDevices, routeProblems, routesOf, usableMechanisms } from '../../../src/plan/routes.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
-import { ACTIONS, aPlaybook, aStep, literal } from '../../support/plan-playbook.ts';
-import { PLAYBOOKS, PlaybookFixture } from '../../support/playbook-fixture.ts';
+import { ACTIONS, aPlaybook, aStep, literal } from '../../support/playbooks/plan-playbook.ts';
+import { PLAYBOOKS, PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 
 describe('the wrapping mechanisms that a playbook can use', () => {
   test.each([

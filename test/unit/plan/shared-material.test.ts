@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
-import type { FakeDevice, FakeKey } from '../../support/fake-device.ts';
-import { planned } from '../../support/plan-making.ts';
+import type { FakeDevice, FakeKey } from '../../support/engine/fake-device.ts';
+import { planned } from '../../support/playbooks/plan-making.ts';
 
 const named = (at: number) => `k${String(at).padStart(4, '0')}`;
 const many: FakeKey[] = Array.from({ length: 600 }, (_, at) => ({ label: named(at), id: `${at + 1000}` }));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { stepLine } from '../../../src/plan/make-plan.ts';
-import { ACTIONS, anOutput, aPlaybook, aStep, literal, theKey } from '../../support/plan-playbook.ts';
+import { ACTIONS, anOutput, aPlaybook, aStep, literal, theKey } from '../../support/playbooks/plan-playbook.ts';
 
 const devices = new Map();
 const playbook = aPlaybook();

@@ -1,7 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { placesOf, prepareProblems, takePlaces } from '../../../src/plan/target-room.ts';
-import { fakeDevice } from '../../support/fake-device.ts';
-import { ACTIONS, anExpression, anOutput, aPlaybook, aStep, mainSteps, theKey } from '../../support/plan-playbook.ts';
+import { fakeDevice } from '../../support/engine/fake-device.ts';
+import {
+  ACTIONS,
+  anExpression,
+  anOutput,
+  aPlaybook,
+  aStep,
+  mainSteps,
+  theKey,
+} from '../../support/playbooks/plan-playbook.ts';
 
 const roomOf = (free: number | null, playbook = aPlaybook()) => {
   const target = fakeDevice({ role: 'target', capabilities: { capacity: free } }).bound;

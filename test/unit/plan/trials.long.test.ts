@@ -4,9 +4,9 @@ import { type Attribute, CryptokiError } from '../../../src/adapters/pkcs11/modu
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { slowRefusalOf } from '../../support/cryptoki-templates.ts';
-import { changed, inputsOf, journalOf, resume } from '../../support/engine-harness.ts';
-import { type OddDevice, openOdd } from '../../support/odd-devices.ts';
+import { changed, inputsOf, journalOf, resume } from '../../support/engine/engine-harness.ts';
+import { slowRefusalOf } from '../../support/pkcs11/cryptoki-templates.ts';
+import { type OddDevice, openOdd } from '../../support/pkcs11/odd-devices.ts';
 import {
   devicesOf,
   type Ends,
@@ -16,8 +16,8 @@ import {
   runBetween,
   shippedPlaybook,
   tokenObjects,
-} from '../../support/odd-moves.ts';
-import { listKeys, makeKey, makeRoute, refOf, wrapCall } from '../../support/pkcs11-devices.ts';
+} from '../../support/pkcs11/odd-moves.ts';
+import { listKeys, makeKey, makeRoute, refOf, wrapCall } from '../../support/pkcs11/pkcs11-devices.ts';
 
 const TO_HSM = shippedPlaybook('to-hsm');
 const NO_KEY_WRAP: OddDevice = { lacks: ['RSA_AES_KEY_WRAP', 'AES_KEY_WRAP', 'AES_KEY_WRAP_PAD', 'AES_KEY_WRAP_KWP'] };

@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { openSession } from '../../../src/index.ts';
 import { type ListChoice, readKeyList } from '../../../src/plan/read-key-list.ts';
 import type { PlanDocument } from '../../../src/report/documents.ts';
-import { keystoreFolder } from '../../support/keystore-files.ts';
-import { MigrationFixture } from '../../support/migration-fixture.ts';
-import { type TestBook, type Value, workbookOf, workbookParts, zipOf } from '../../support/workbooks.ts';
+import { keystoreFolder } from '../../support/files/keystore-files.ts';
+import { type TestBook, type Value, workbookOf, workbookParts, zipOf } from '../../support/files/workbooks.ts';
+import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 
 const { write } = keystoreFolder();
 const read = (bytes: Buffer | string, choice: ListChoice = {}) => readKeyList(write('keys.xlsx', bytes), choice);

@@ -1,6 +1,6 @@
 /** Plans playbooks whose keys may be too long for a wrapping key that the run creates. */
 import { expect, test } from 'vitest';
-import { PlaybookFixture } from '../../support/playbook-fixture.ts';
+import { PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 
 const move = (bits: number, mechanism: string): string => `keyferry: 1
 playbook: move-secrets

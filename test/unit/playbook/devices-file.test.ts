@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { type DevicesFile, loadDevicesFile } from '../../../src/playbook/devices-file.ts';
-import { type DevicesFolder, makeDevicesFolder } from '../../support/devices-folder.ts';
-import { TEST_ADAPTERS } from '../../support/playbook-adapters.ts';
+import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
+import { TEST_ADAPTERS } from '../../support/playbooks/playbook-adapters.ts';
 
 let folder: DevicesFolder;
 beforeEach(() => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { type Addition, editOf } from '../../../src/playbook/migration-edit.ts';
 import { readMigration } from '../../../src/playbook/migration-file.ts';
-import { pasted } from '../../support/pasted-block.ts';
+import { pasted } from '../../support/cli/pasted-block.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'keyferry-edit-'));
 const file = join(folder, 'migration.yaml');

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { loadPlaybook, parsePlaybookDocument } from '../../../src/playbook/parse-playbook.ts';
 
-import { TEST_ADAPTERS } from '../../support/playbook-adapters.ts';
-import { diagnosticsOf, parse, problemsOf, where, withHead } from '../../support/playbook-problems.ts';
+import { TEST_ADAPTERS } from '../../support/playbooks/playbook-adapters.ts';
+import { diagnosticsOf, parse, problemsOf, where, withHead } from '../../support/playbooks/playbook-problems.ts';
 
 const MAIN = readFileSync(new URL('../../../playbooks/classic-to-cloudhsm.yaml', import.meta.url), 'utf8');
 

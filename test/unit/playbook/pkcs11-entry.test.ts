@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { DeviceSettings } from '../../../src/device/adapter.ts';
 import { readDevicesFile } from '../../../src/session/project/read-devices.ts';
-import { keyferry } from '../../support/cli-in-process.ts';
-import { type DevicesFolder, makeDevicesFolder } from '../../support/devices-folder.ts';
+import { keyferry } from '../../support/cli/cli-in-process.ts';
+import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 
 const MODULES = '.config/pkcs11/modules';
 

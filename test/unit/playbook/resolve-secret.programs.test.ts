@@ -6,7 +6,7 @@ import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { resolveSecret } from '../../../src/playbook/resolve-secret.ts';
 import { type SecretReference, secretSettingOf } from '../../../src/playbook/secret-reference.ts';
-import { type DevicesFolder, makeDevicesFolder } from '../../support/devices-folder.ts';
+import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 
 let folder: DevicesFolder;
 beforeEach(() => {

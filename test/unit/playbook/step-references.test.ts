@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { each, parse, problemsOf, step, withHead } from '../../support/playbook-problems.ts';
+import { each, parse, problemsOf, step, withHead } from '../../support/playbooks/playbook-problems.ts';
 
 describe('references between steps', () => {
   const use = (expression: string): string => step('classic.delete-key', `key: "${expression}"`);

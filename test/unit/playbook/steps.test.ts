@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { each, parse, problemsOf, step } from '../../support/playbook-problems.ts';
+import { each, parse, problemsOf, step } from '../../support/playbooks/playbook-problems.ts';
 
 describe('actions', () => {
   const cases: readonly [string, string, string][] = [

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { KeyRecord } from '../../../src/keys/key-record.ts';
 import { type DeviceKeys, deviations, repeatedArrivals } from '../../../src/rehearsal/end-state.ts';
-import { aRecord } from '../../support/report-journal.ts';
+import { aRecord } from '../../support/journal/report-journal.ts';
 
 /** A key whose bytes are `value`. */
 function key(label: string, value: string, changes: Partial<KeyRecord> = {}): KeyRecord {

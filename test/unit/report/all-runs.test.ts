@@ -4,10 +4,10 @@ import { AllRuns, allRunsCsv, allRunsJson } from '../../../src/report/all-runs.t
 import { allRunsPage } from '../../../src/report/all-runs-page.ts';
 import { overviewOf } from '../../../src/standing/overview.ts';
 import { readRunRecord } from '../../../src/standing/run-record.ts';
-import { anItem, collect } from '../../support/journal-fixtures.ts';
-import { arrived, ledgerAfter, recordedRun, stored } from '../../support/ledger-runs.ts';
-import { aPlanItem, aRecord, aReportJournal } from '../../support/report-journal.ts';
-import { openPage } from '../../support/report-page.ts';
+import { anItem, collect } from '../../support/journal/journal-fixtures.ts';
+import { arrived, ledgerAfter, recordedRun, stored } from '../../support/journal/ledger-runs.ts';
+import { aPlanItem, aRecord, aReportJournal } from '../../support/journal/report-journal.ts';
+import { openPage } from '../../support/journal/report-page.ts';
 
 test('the report on all runs takes the state of each key from the last run that handled it', async () => {
   const all = new AllRuns();

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { csvCell, csvReport } from '../../../src/report/csv.ts';
 import { readRunRecord } from '../../../src/standing/run-record.ts';
-import { collect } from '../../support/journal-fixtures.ts';
-import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/report-journal.ts';
+import { collect } from '../../support/journal/journal-fixtures.ts';
+import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/journal/report-journal.ts';
 
 describe('csvCell', () => {
   test.each([

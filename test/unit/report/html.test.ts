@@ -5,9 +5,9 @@ import type { PlanItem } from '../../../src/plan-model/model.ts';
 import { csvReport } from '../../../src/report/csv.ts';
 import { htmlReport } from '../../../src/report/html.ts';
 import { readRunRecord } from '../../../src/standing/run-record.ts';
-import { anItem, collect } from '../../support/journal-fixtures.ts';
-import { aPlanItem, aRecord, aReportJournal } from '../../support/report-journal.ts';
-import { openPage, scriptsOf } from '../../support/report-page.ts';
+import { anItem, collect } from '../../support/journal/journal-fixtures.ts';
+import { aPlanItem, aRecord, aReportJournal } from '../../support/journal/report-journal.ts';
+import { openPage, scriptsOf } from '../../support/journal/report-page.ts';
 
 const started: Entry = {
   kind: 'owner',

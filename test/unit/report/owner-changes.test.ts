@@ -9,7 +9,7 @@ import { mappingCsv, mappingJson } from '../../../src/report/mapping.ts';
 import { ownerChanges, SHOWN_CHANGES } from '../../../src/report/owner-changes.ts';
 import { overviewOf } from '../../../src/standing/overview.ts';
 import type { RunRecord } from '../../../src/standing/run-record.ts';
-import { collect } from '../../support/journal-fixtures.ts';
+import { collect } from '../../support/journal/journal-fixtures.ts';
 import {
   arrived,
   aStepLine,
@@ -20,8 +20,8 @@ import {
   SOURCE,
   stored,
   TARGET,
-} from '../../support/ledger-runs.ts';
-import { aRecord } from '../../support/report-journal.ts';
+} from '../../support/journal/ledger-runs.ts';
+import { aRecord } from '../../support/journal/report-journal.ts';
 
 const PROVEN = { method: 'encrypt-ecb', strength: 'strong', result: 'same' } as const;
 const PAIR = { class: 'private', type: 'ec' } as const;

@@ -9,8 +9,8 @@ import { runbookText } from '../../../src/runbook/markdown.ts';
 import type { Runbook } from '../../../src/runbook/runbook.ts';
 import { writersFor } from '../../../src/runbook/step-writer.ts';
 import { writeRunbook } from '../../../src/runbook/write-runbook.ts';
-import { ADAPTERS } from '../../support/adapters.ts';
-import { aRecord, type PlanOf, runbookPlan } from '../../support/runbook-plan.ts';
+import { aRecord, type PlanOf, runbookPlan } from '../../support/cloudhsm/runbook-plan.ts';
+import { ADAPTERS } from '../../support/engine/adapters.ts';
 
 /** The older tool writes lines only on request. */
 const WITH_KEY_MGMT_UTIL = writersFor('key_mgmt_util', ADAPTERS);

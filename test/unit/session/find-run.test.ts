@@ -6,11 +6,11 @@ import type { Entry } from '../../../src/journal/entry.ts';
 import { findRun, shortName } from '../../../src/session/project/find-run.ts';
 import { openHome } from '../../../src/storage/home.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { keyferry } from '../../support/cli-in-process.ts';
-import { aCall, anIntent, anItem, anOutcome } from '../../support/journal-fixtures.ts';
-import { aFolder } from '../../support/journal-folder.ts';
-import { startJournalProcess } from '../../support/journal-processes.ts';
-import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/report-journal.ts';
+import { keyferry } from '../../support/cli/cli-in-process.ts';
+import { aCall, anIntent, anItem, anOutcome } from '../../support/journal/journal-fixtures.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
+import { startJournalProcess } from '../../support/journal/journal-processes.ts';
+import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/journal/report-journal.ts';
 
 /** The last entries of a process that was killed while it moved keys. */
 const AT_WORK: readonly Entry[] = [

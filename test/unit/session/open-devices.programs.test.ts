@@ -8,9 +8,9 @@ import type { BoundDevice, DeviceSettings } from '../../../src/device/adapter.ts
 import { Interruption } from '../../../src/errors/interruption.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { deviceOpener, openDevices } from '../../../src/session/devices/open-devices.ts';
-import { keyferry } from '../../support/cli-in-process.ts';
-import { fakeDevice } from '../../support/fake-device.ts';
-import { aTerminal } from '../../support/terminal-input.ts';
+import { keyferry } from '../../support/cli/cli-in-process.ts';
+import { aTerminal } from '../../support/cli/terminal-input.ts';
+import { fakeDevice } from '../../support/engine/fake-device.ts';
 
 describe('programs that a devices file names', () => {
   const folder = () => {

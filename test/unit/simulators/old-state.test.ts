@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { readOldState } from '../../../src/simulators/old-state.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 function uint32(value: number): Buffer {
   const bytes = Buffer.alloc(4);

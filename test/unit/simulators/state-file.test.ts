@@ -12,8 +12,8 @@ import {
 } from '../../../src/simulators/state-file.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { aModule } from '../../support/cryptoki-module.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
+import { aModule } from '../../support/pkcs11/cryptoki-module.ts';
 
 const node = { id: 1, address: '10.0.0.1' };
 const DEVICES: Readonly<Record<string, (stateDir: string) => Promise<{ close(): unknown }>>> = {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { TwinCertificates } from '../../../src/simulators/twin-certificates.ts';
-import { CertificateAuthority } from '../../support/certificate-authority.ts';
+import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const spkiOf = ({ publicKey }: X509Certificate): Uint8Array => publicKey.export({ format: 'der', type: 'spki' });

@@ -3,8 +3,16 @@ import { canSwitchOffKeys } from '../../../src/device/migration-abilities.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import { loadAdapters } from '../../../src/session/project/registry.ts';
 import { type Overview, overviewOf } from '../../../src/standing/overview.ts';
-import { arrived, aStepLine, ledgerAfter, recordedRun, SOURCE, stored, TARGET } from '../../support/ledger-runs.ts';
-import { aRecord } from '../../support/report-journal.ts';
+import {
+  arrived,
+  aStepLine,
+  ledgerAfter,
+  recordedRun,
+  SOURCE,
+  stored,
+  TARGET,
+} from '../../support/journal/ledger-runs.ts';
+import { aRecord } from '../../support/journal/report-journal.ts';
 
 const after = async (...runs: readonly RecordedRun[]): Promise<Overview> =>
   overviewOf({ ledger: await ledgerAfter(...runs), records: [], unreadable: [] });

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
 import { jsonReport } from '../../../src/report/json.ts';
 import { isOver, machineEvents, readRunRecord } from '../../../src/standing/run-record.ts';
-import { collect } from '../../support/journal-fixtures.ts';
-import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/report-journal.ts';
+import { collect } from '../../support/journal/journal-fixtures.ts';
+import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/journal/report-journal.ts';
 
 const owner = (event: 'started' | 'stopped'): Entry => ({ kind: 'owner', event, pid: 1, host: 'here' });
 const helper = (event: 'started' | 'lost' | 'stopped', pid: number, reason: string | null = null): Entry =>

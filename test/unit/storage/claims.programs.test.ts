@@ -17,8 +17,8 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { type ClaimFolder, claim, earlierClaims, sharedClaims } from '../../../src/storage/claims.ts';
 import { lockOwner, withLock } from '../../../src/storage/lock.ts';
-import { aFolder } from '../../support/journal-folder.ts';
-import { type JournalProcess, startProgram } from '../../support/journal-processes.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
+import { type JournalProcess, startProgram } from '../../support/journal/journal-processes.ts';
 
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
@@ -49,7 +49,7 @@ async function take(texts: readonly string[], where = folder, run = 'a-run') {
 }
 
 function start(account: number, ...texts: readonly string[]): JournalProcess {
-  const child = startProgram('claims-child', [folder.path, ...texts], { ACCOUNT: String(account) });
+  const child = startProgram('journal/claims-child', [folder.path, ...texts], { ACCOUNT: String(account) });
   onTestFinished(() => child.signal('SIGKILL'));
   return child;
 }

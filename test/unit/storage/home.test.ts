@@ -2,7 +2,7 @@ import { chmod, chown, mkdir, readdir, stat, symlink, utimes, writeFile } from '
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openHome, ownIdentity } from '../../../src/storage/home.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 const mode = async (path: string) => (await stat(path)).mode & 0o7777;
 

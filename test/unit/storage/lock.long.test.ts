@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { isLocked, lockForRun, lockOwner, withLock } from '../../../src/storage/lock.ts';
-import { aFolder } from '../../support/journal-folder.ts';
-import { startJournalProcess } from '../../support/journal-processes.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
+import { startJournalProcess } from '../../support/journal/journal-processes.ts';
 
 let dir: string;
 let path: string;

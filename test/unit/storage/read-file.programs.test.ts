@@ -9,7 +9,7 @@ import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
 import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
 import { resolveSecret } from '../../../src/playbook/resolve-secret.ts';
 import { pemFrom, readRegularFile } from '../../../src/storage/read-file.ts';
-import { act } from '../../support/file-actions.ts';
+import { act } from '../../support/files/file-actions.ts';
 
 let folder: string;
 let pipe: string;

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { ClearKey } from '../../../src/keys/clear-key.ts';
 import { type NewFile, writeWholeFile, writeWholeFolder } from '../../../src/storage/write-file.ts';
-import { REPOSITORY } from '../../support/built-cli.ts';
-import { act } from '../../support/file-actions.ts';
-import { aFolder } from '../../support/journal-folder.ts';
+import { REPOSITORY } from '../../support/cli/built-cli.ts';
+import { act } from '../../support/files/file-actions.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
 
 const { link } = fs;
 

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { describe, expect, test } from 'vitest';
-import { missingPart } from '../../support/documented-commands.ts';
+import { missingPart } from '../../support/repository/documented-commands.ts';
 
 const program = new Command('keyferry').option('--json');
 program.command('plan').option('-o, --out <FILE>').command('show');

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { checkBorder } from '../../support/core-border.ts';
+import { checkBorder } from '../../support/repository/core-border.ts';
 import {
   checkCommentWidths,
   checkHabits,
@@ -12,7 +12,7 @@ import {
   findCycles,
   layerOf,
   unusedExceptions,
-} from '../../support/import-rules.ts';
+} from '../../support/repository/import-rules.ts';
 
 /** Files as `path: text`; an imported file that only has to exist may be empty. */
 const files = (entries: Record<string, string>): Map<string, string> => new Map(Object.entries(entries));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readFences, readFileLinks, readShellCommands, readTable } from '../../support/markdown.ts';
+import { readFences, readFileLinks, readShellCommands, readTable } from '../../support/repository/markdown.ts';
 
 describe('readFences', () => {
   test('returns language, line and text of each code block', () => {

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { verdictOf, verifyRun } from '../../../src/workflows/checks/verify-run.ts';
-import { fakeDevice } from '../../support/fake-device.ts';
-import { anItem, collect } from '../../support/journal-fixtures.ts';
-import { planned } from '../../support/plan-making.ts';
-import { aPlaybook } from '../../support/plan-playbook.ts';
-import { aReportJournal } from '../../support/report-journal.ts';
+import { fakeDevice } from '../../support/engine/fake-device.ts';
+import { anItem, collect } from '../../support/journal/journal-fixtures.ts';
+import { aReportJournal } from '../../support/journal/report-journal.ts';
+import { planned } from '../../support/playbooks/plan-making.ts';
+import { aPlaybook } from '../../support/playbooks/plan-playbook.ts';
 
 const duplicate = [{ level: 'duplicate' as const, reason: 'already on target' }];
 

@@ -15,7 +15,7 @@ import { simulatedPair } from './token-pairs.ts';
 
 export const MAIN = join(import.meta.dirname, '../../dist/main.js');
 export const DAY_MS = 86_400_000;
-const PRELOADED = ['../../../../test/support/quick-imports.mjs', 'disturb-task.mjs'];
+const PRELOADED = ['../../../../test/support/runner/quick-imports.mjs', 'disturb-task.mjs'];
 
 export class FleetFixture {
   readonly folder: string;

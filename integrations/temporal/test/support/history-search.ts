@@ -1,7 +1,7 @@
 /** Searches everything that the Temporal server has stored for the secrets of the sites. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Canary, CanarySearch, type Place } from '../../../../test/support/canary-search.ts';
+import { type Canary, CanarySearch, type Place } from '../../../../test/support/secrets/canary-search.ts';
 import type { FleetFixture } from './fleet-fixture.ts';
 
 /** Every text and every payload in a message of Temporal's API, as its plain bytes. */

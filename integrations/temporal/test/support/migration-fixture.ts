@@ -2,7 +2,7 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Canary } from '../../../../test/support/canary-search.ts';
+import type { Canary } from '../../../../test/support/secrets/canary-search.ts';
 import { startProcess } from './processes.ts';
 import { KEYFERRY, kcvOf, type PairOptions, type TokenPair } from './token-pairs.ts';
 

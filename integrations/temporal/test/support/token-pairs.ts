@@ -5,11 +5,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { FLAG } from '../../../../src/simulators/pkcs11/attributes.ts';
-import { objectsIn } from '../../../../test/support/canary-device-state.ts';
-import { canaryModule } from '../../../../test/support/canary-module.ts';
-import { PlainModule } from '../../../../test/support/plain-module.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE } from '../../../../test/support/softhsm.ts';
-import { TokenOracle } from '../../../../test/support/token-oracle.ts';
+import { canaryModule } from '../../../../test/support/modules/canary-module.ts';
+import { PlainModule } from '../../../../test/support/modules/plain-module.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE } from '../../../../test/support/modules/softhsm.ts';
+import { TokenOracle } from '../../../../test/support/modules/token-oracle.ts';
+import { objectsIn } from '../../../../test/support/secrets/canary-device-state.ts';
 
 export const KEYFERRY = join(import.meta.dirname, '../../../../dist/main.js');
 

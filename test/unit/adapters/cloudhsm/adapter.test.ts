@@ -1,7 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { listKeys, makeKey, makeRoute, openSimulated, unwrapCall, wrapCall } from '../../../support/pkcs11-devices.ts';
+import {
+  listKeys,
+  makeKey,
+  makeRoute,
+  openSimulated,
+  unwrapCall,
+  wrapCall,
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 describe('cloudhsm', () => {
   it('reports how many keys still fit', async () => {

@@ -18,8 +18,8 @@ import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
 import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm-personality.ts';
 import { simulatedTool } from '../../../../src/simulators/cluster/tool/simulated-tool.ts';
-import { administered, perform } from '../../../support/cluster-administration.ts';
-import { aCluster, flag, logIn, makeAes, nodeAt, userId } from '../../../support/cluster-fixtures.ts';
+import { administered, perform } from '../../../support/cloudhsm/cluster-administration.ts';
+import { aCluster, flag, logIn, makeAes, nodeAt, userId } from '../../../support/cloudhsm/cluster-fixtures.ts';
 import {
   listKeys,
   makeKey,
@@ -31,7 +31,7 @@ import {
   type StubOptions,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const OPTIONS = { label: 'generic', serial: 'C1', pin: '1234', defects: {}, hsmType: 'unlimited' } as const;
 const PERSONALITY = cloudhsmPersonality(OPTIONS);

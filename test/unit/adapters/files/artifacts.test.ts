@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { artifactBytes, writeArtifact as writeBytes } from '../../../../src/adapters/files/artifact.ts';
 import type { FileOwner } from '../../../../src/device/built-in/connection.ts';
-import { act } from '../../../support/file-actions.ts';
+import { act } from '../../../support/files/file-actions.ts';
 
 let folder: string;
 beforeEach(() => {

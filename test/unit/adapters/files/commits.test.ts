@@ -10,8 +10,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { fileStampOf } from '../../../../src/adapters/files/reencrypted-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/adapters/files/result-proof.ts';
 import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { fakeDevice, fakeRecord } from '../../../support/fake-device.ts';
-import { filesDevice } from '../../../support/file-actions.ts';
+import { fakeDevice, fakeRecord } from '../../../support/engine/fake-device.ts';
+import { filesDevice } from '../../../support/files/file-actions.ts';
 
 const OLD = 'old content';
 const NEW = 'new content!';

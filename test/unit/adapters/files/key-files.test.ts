@@ -22,8 +22,8 @@ import type { BoundDevice, KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 
-import { act } from '../../../support/file-actions.ts';
-import { openSimulated, SALT } from '../../../support/pkcs11-devices.ts';
+import { act } from '../../../support/files/file-actions.ts';
+import { openSimulated, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'keyferry-key-files-'));

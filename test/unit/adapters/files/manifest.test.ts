@@ -5,8 +5,16 @@ import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { changedManifest, readManifest } from '../../../../src/adapters/files/manifest.ts';
 import { compareInventory } from '../../../../src/plan/compare-inventory.ts';
 import type { Template } from '../../../../src/playbook/model.ts';
-import { aFolder, planned } from '../../../support/plan-making.ts';
-import { anAction, anExpression, aPlaybook, aStep, literal, PLACE, takes } from '../../../support/plan-playbook.ts';
+import { aFolder, planned } from '../../../support/playbooks/plan-making.ts';
+import {
+  anAction,
+  anExpression,
+  aPlaybook,
+  aStep,
+  literal,
+  PLACE,
+  takes,
+} from '../../../support/playbooks/plan-playbook.ts';
 
 const SHA256 = 'ab'.repeat(32);
 const KNOWN = 'known: path, key, algorithm, iv, aad, sha256, new-key';

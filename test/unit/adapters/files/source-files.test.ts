@@ -4,8 +4,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { sourceFiles } from '../../../../src/adapters/files/source-files.ts';
 import { itemFiles } from '../../../../src/plan/sources.ts';
-import { aFolder } from '../../../support/plan-making.ts';
-import { literal, PLACE } from '../../../support/plan-playbook.ts';
+import { aFolder } from '../../../support/playbooks/plan-making.ts';
+import { literal, PLACE } from '../../../support/playbooks/plan-playbook.ts';
 
 function aFullFolder(): string {
   const folder = aFolder();

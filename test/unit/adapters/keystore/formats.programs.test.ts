@@ -8,7 +8,7 @@ import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../../../
 import { pemBlock } from '../../../../src/encoding/pem.ts';
 import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { usesIn } from '../../../../src/keys/key-record.ts';
-import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/keystore-files.ts';
+import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/files/keystore-files.ts';
 
 const folder = keystoreFolder();
 const { openssl, read, write, path } = folder;

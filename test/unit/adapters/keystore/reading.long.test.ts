@@ -8,7 +8,7 @@ import { readKeystore } from '../../../../src/adapters/keystore/read-keystore.ts
 import { derElement, derInteger, TAG } from '../../../../src/encoding/der.ts';
 import { pemBlock } from '../../../../src/encoding/pem.ts';
 import { labelHex, usesIn } from '../../../../src/keys/key-record.ts';
-import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/keystore-files.ts';
+import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/files/keystore-files.ts';
 
 const folder = keystoreFolder();
 const { openssl, read, write } = folder;

@@ -2,7 +2,7 @@
 import { createPrivateKey, randomBytes } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
 import { readKeystore } from '../../../../src/adapters/keystore/read-keystore.ts';
-import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/keystore-files.ts';
+import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/files/keystore-files.ts';
 
 const files = keystoreFolder();
 writeCertifiedKeys(files);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   create,
@@ -11,7 +11,7 @@ import {
   openStubbedKms,
   refusal,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const alias = 'alias/payments';
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   createdKey,
   dropping,
@@ -13,7 +13,7 @@ import {
   openStubbedKms,
   parametersFor,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const HMAC_512 = sourceKey({ type: 'generic-secret', bits: 512 });
 

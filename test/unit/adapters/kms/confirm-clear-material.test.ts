@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
-import { createdKey, importInto, openStubbedKms, parametersFor } from '../../../support/kms-device-fixtures.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
+import { createdKey, importInto, openStubbedKms, parametersFor } from '../../../support/kms/kms-device-fixtures.ts';
 
 async function confirming(device: KeyDevice, key: KeyRef, bytes: Uint8Array): Promise<ActionCall> {
   const { publicKey, parameters } = await parametersFor(device, key);

@@ -3,7 +3,7 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { type KeyRef, labelText } from '../../../../src/keys/key-record.ts';
 
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   create,
@@ -16,7 +16,7 @@ import {
   refusal,
   type Stub,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const AES = new Uint8Array(32).fill(5);
 

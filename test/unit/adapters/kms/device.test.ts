@@ -3,8 +3,8 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRecord } from '../../../../src/keys/key-record.ts';
-import { ADAPTERS, openDevice } from '../../../support/adapters.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { ADAPTERS, openDevice } from '../../../support/engine/adapters.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -16,7 +16,7 @@ import {
   openStubbedKms,
   refusal,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const SALT = new Uint8Array(16).fill(9);
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { DroppedConnection, type KmsService } from '../../../../src/simulators/kms/kms-service.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -16,7 +16,7 @@ import {
   type Stub,
   type StubbedKms,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 interface Checked extends StubbedKms {
   readonly key: KeyRef;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
 import { type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -13,7 +13,7 @@ import {
   refusal,
   type StubOptions,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const ALIAS = 'alias/keyferry/payments-1';
 

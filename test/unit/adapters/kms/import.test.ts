@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Finding } from '../../../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
 import { ImportParameters } from '../../../../src/keys/import-parameters.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   create,
@@ -18,7 +18,7 @@ import {
   refusal,
   sourceKey,
   wrapLikeSource,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const AES = randomBytes(32);
 const SALT = new Uint8Array(16).fill(3);

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { CreationRecord, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   create,
@@ -17,7 +17,7 @@ import {
   type SourceOptions,
   type Stub,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const POLICY = {
   Version: '2012-10-17',

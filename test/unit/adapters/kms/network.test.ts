@@ -11,8 +11,8 @@ import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { type KmsService, openKmsService } from '../../../../src/simulators/kms/kms-service.ts';
-import { openDevice } from '../../../support/adapters.ts';
-import { createdKey, kmsContext, kmsSettings, sourceKey } from '../../../support/kms-device-fixtures.ts';
+import { openDevice } from '../../../support/engine/adapters.ts';
+import { createdKey, kmsContext, kmsSettings, sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 
 const cleanUps: (() => unknown)[] = [];
 beforeEach(() => {

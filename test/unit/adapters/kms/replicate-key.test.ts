@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { create, createdKey, importInto, openKms, sourceKey } from '../../../support/kms-device-fixtures.ts';
-import { aKmsService } from '../../../support/kms-service-client.ts';
+import { create, createdKey, importInto, openKms, sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
+import { aKmsService } from '../../../support/kms/kms-service-client.ts';
 
 const IRELAND = 'eu-west-1';
 const FRANKFURT = 'eu-central-1';

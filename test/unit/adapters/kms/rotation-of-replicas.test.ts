@@ -11,7 +11,7 @@ import type { ActionResult, KeyDevice } from '../../../../src/device/adapter.ts'
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { type PlaceValues, placeValues } from '../../../../src/keys/place-values.ts';
 import type { PublicKey } from '../../../../src/keys/public-key.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   create,
   createdKey,
@@ -20,8 +20,8 @@ import {
   openKms,
   sourceKey,
   wrapLikeSource,
-} from '../../../support/kms-device-fixtures.ts';
-import { type Answer, aKmsService } from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
+import { type Answer, aKmsService } from '../../../support/kms/kms-service-client.ts';
 
 const REGIONS = ['eu-west-1', 'eu-central-1', 'eu-north-1'] as const;
 const [IRELAND, FRANKFURT, STOCKHOLM] = REGIONS;

@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -18,8 +18,8 @@ import {
   refusal,
   type StubOptions,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
-import { type Answer, aKmsService, importInput, type KmsUnderTest } from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
+import { type Answer, aKmsService, importInput, type KmsUnderTest } from '../../../support/kms/kms-service-client.ts';
 
 /** The key on the HSM that keeps the new material. */
 const KEPT = sourceKey({ label: '2027-payments-1', id: 'ab01' });

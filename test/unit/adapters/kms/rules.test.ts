@@ -17,7 +17,7 @@ import type { OperationName } from '../../../../src/adapters/kms/operations.ts';
 import { blobProblem, routeProblem, specForSource, specMismatch } from '../../../../src/adapters/kms/routes.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { labelHex } from '../../../../src/keys/key-record.ts';
-import { sourceKey } from '../../../support/kms-device-fixtures.ts';
+import { sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 
 const ACCOUNT = 'arn:aws:iam::123456789012';
 

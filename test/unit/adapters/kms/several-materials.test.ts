@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -15,8 +15,8 @@ import {
   refusal,
   type StubOptions,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
-import { type Answer, aKmsService, importInput, type KmsUnderTest } from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
+import { type Answer, aKmsService, importInput, type KmsUnderTest } from '../../../support/kms/kms-service-client.ts';
 
 const DAY_MS = 86_400_000;
 const FIRST = randomBytes(32);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { caught } from '../../../support/kms-device-errors.ts';
+import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,
   createdKey,
@@ -17,7 +17,7 @@ import {
   openStubbedKms,
   refusal,
   sourceKey,
-} from '../../../support/kms-device-fixtures.ts';
+} from '../../../support/kms/kms-device-fixtures.ts';
 
 const AES = randomBytes(32);
 

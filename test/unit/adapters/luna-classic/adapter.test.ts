@@ -8,9 +8,9 @@ import { CKA, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/driver.ts';
 import { vendorAesWrap } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { openDevice } from '../../../support/adapters.ts';
-import { listKeys, makeKey, openContext, openSimulated, openStubbed } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { openDevice } from '../../../support/engine/adapters.ts';
+import { listKeys, makeKey, openContext, openSimulated, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const stateDir = (): string => join(mkdtempSync(join(tmpdir(), 'keyferry-luna-')), 'state');
 

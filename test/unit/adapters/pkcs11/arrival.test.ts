@@ -13,7 +13,7 @@ import {
   type StubOptions,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 

@@ -14,7 +14,7 @@ import {
   temporaryHome,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const ALL: Restrictions = {
   'allowed-mechanisms': `0x${CKM.AES_ECB.toString(16)}, 0x${CKM.AES_CBC.toString(16)}`,

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
 import { CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import { aPair } from '../../../support/object-kinds.ts';
-import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
+import { aPair } from '../../../support/modules/object-kinds.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const CERTIFICATES = aPair('web', 'P-256', { certificates: 2 }).certificates.map((der) => ({ der, label: '776562' }));
 

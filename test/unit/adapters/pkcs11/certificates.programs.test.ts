@@ -4,8 +4,8 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { aPair } from '../../../support/object-kinds.ts';
-import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
+import { aPair } from '../../../support/modules/object-kinds.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const FIRST_HANDLE = 1n << 50n;
 

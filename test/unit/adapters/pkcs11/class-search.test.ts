@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ulongOf } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 /**
  * The search for certificates fails with `refusal`. `byClassAlone` is the answer if its template has only the class.

@@ -14,8 +14,8 @@ import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { type DirectCryptoki, inPromises } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { RefusedPins } from '../../../../src/storage/refused-pins.ts';
-import { aModule, makeAes, USER_PIN } from '../../../support/cryptoki-module.ts';
-import { template } from '../../../support/cryptoki-templates.ts';
+import { aModule, makeAes, USER_PIN } from '../../../support/pkcs11/cryptoki-module.ts';
+import { template } from '../../../support/pkcs11/cryptoki-templates.ts';
 import {
   listKeys,
   makeKey,
@@ -26,7 +26,7 @@ import {
   temporaryHome,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 /** A device whose connection a test can break. `logins` counts the calls of C_Login. */
 async function breakable(options: StubOptions = {}) {

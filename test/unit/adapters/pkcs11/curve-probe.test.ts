@@ -3,8 +3,8 @@ import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { curveOfParameters } from '../../../../src/keys/curve.ts';
 import type { NamedCurve } from '../../../../src/keys/key-record.ts';
-import { listKeys, openStubbed } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { listKeys, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 /** A device that refuses these curves with this error. */
 const lacking = (curves: readonly NamedCurve[], value: number) =>

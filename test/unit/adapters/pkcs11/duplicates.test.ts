@@ -12,7 +12,7 @@ import {
   type StubOptions,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const stubbed = async (options?: StubOptions): Promise<Pkcs11Device> => (await openStubbed(options)).device;
 

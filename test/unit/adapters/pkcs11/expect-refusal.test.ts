@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { listKeys, makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const both = { wrap: true, unwrap: true };
 const wrapOnly = { wrap: true, unwrap: false };

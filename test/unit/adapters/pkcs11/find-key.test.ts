@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ObjectIndex } from '../../../../src/adapters/pkcs11/objects/object-index.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { makeKey, openStubbed } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const ID = 'c68b5f84';
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { type KeyAttributes, type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
-import { openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const has = (template: readonly Attribute[], attribute: number): boolean =>
   template.some(({ type, value }) => type === attribute && value[0] === 1);

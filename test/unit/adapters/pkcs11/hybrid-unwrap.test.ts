@@ -14,8 +14,8 @@ import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import type { Personality } from '../../../../src/simulators/pkcs11/personality.ts';
-import { makeKey, makeRoute, openStubbed, SALT, unwrapCall, wrapCall } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { makeKey, makeRoute, openStubbed, SALT, unwrapCall, wrapCall } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const HYBRID = 'rsa-aes-kwp-sha256';
 const MECHANISMS = mechanismsWithout(CKM.RSA_AES_KEY_WRAP);

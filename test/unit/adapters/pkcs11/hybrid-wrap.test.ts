@@ -10,7 +10,7 @@ import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/modu
 import { CURVES } from '../../../../src/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { makeKey, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,
   makeSigningPair,
@@ -18,8 +18,8 @@ import {
   openHybrid,
   publicHalfOf,
   wrapWith,
-} from '../../../support/pkcs11-private-keys.ts';
-import { clearOf, hybrid, oaep, rsaKeyAt } from '../../../support/pkcs11-stubbed-wraps.ts';
+} from '../../../support/pkcs11/pkcs11-private-keys.ts';
+import { clearOf, hybrid, oaep, rsaKeyAt } from '../../../support/pkcs11/pkcs11-stubbed-wraps.ts';
 
 const PROFILE = { ...CLOUDHSM_PROFILE, uniqueIds: false, settle: { reads: 1, intervalMs: 0 } };
 const without = (...numbers: readonly number[]) => GENERIC_MECHANISMS.filter(({ type }) => !numbers.includes(type));

@@ -5,7 +5,14 @@ import { CKA, CKK, CKO, CKR } from '../../../../src/adapters/pkcs11/module/const
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { listKeys, makeKey, openStubbed, refOf, SALT, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import {
+  listKeys,
+  makeKey,
+  openStubbed,
+  refOf,
+  SALT,
+  type StubOptions,
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 async function stubbed(options: StubOptions = {}) {
   const made = await openStubbed(options);

@@ -8,7 +8,7 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 

@@ -10,7 +10,7 @@ import type { Capabilities } from '../../../../src/device/adapter.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 /** How many PKCS#11 functions one call of the port uses. Calls that are not listed use one. */
 const FUNCTIONS: Readonly<Record<string, number>> = { C_GetSlotList: 2, encrypt: 2, decrypt: 2, digestKey: 3 };

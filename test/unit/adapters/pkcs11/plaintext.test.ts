@@ -14,7 +14,7 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { listKeys, makeKey, openSimulated, openStubbed, SALT } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, openSimulated, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'keyferry-clear-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

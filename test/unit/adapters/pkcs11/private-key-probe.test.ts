@@ -6,7 +6,7 @@ import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
+import { openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,
   makeSigningPair,
@@ -15,8 +15,8 @@ import {
   openOaep,
   publicHalfOf,
   wrapWith,
-} from '../../../support/pkcs11-private-keys.ts';
-import { clearOf, oaep, rsaKeyAt } from '../../../support/pkcs11-stubbed-wraps.ts';
+} from '../../../support/pkcs11/pkcs11-private-keys.ts';
+import { clearOf, oaep, rsaKeyAt } from '../../../support/pkcs11/pkcs11-stubbed-wraps.ts';
 
 const PROFILE = { ...CLOUDHSM_PROFILE, uniqueIds: false, settle: { reads: 1, intervalMs: 0 } };
 

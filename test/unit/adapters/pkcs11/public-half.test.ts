@@ -8,8 +8,8 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { spkiSha256 } from '../../../../src/keys/public-key.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
-import { listKeys, makeKey, openStubbed, SALT, type StubOptions } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { listKeys, makeKey, openStubbed, SALT, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 

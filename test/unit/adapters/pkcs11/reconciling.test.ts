@@ -8,7 +8,7 @@ import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.t
 import type { Expectation, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { Fingerprint } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
-import { secretKey } from '../../../support/cryptoki-templates.ts';
+import { secretKey } from '../../../support/pkcs11/cryptoki-templates.ts';
 import {
   listKeys,
   makeKey,
@@ -19,7 +19,7 @@ import {
   type StubOptions,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const stubbed = async (options?: StubOptions): Promise<KeyDevice> => (await openStubbed(options)).device;
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { listKeys, makeKey, makeRoute, openStubbed, SALT, wrapCall } from '../../../support/pkcs11-devices.ts';
+import { listKeys, makeKey, makeRoute, openStubbed, SALT, wrapCall } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 /** A device whose reads of one attribute, or whose encryptions and decryptions, fail as often as `fault` says. */
 async function failingDevice() {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import { makeKey, openStubbed, SALT } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 async function withKey(label: string): Promise<KeyDevice> {
   const { device } = await openStubbed({});

@@ -14,8 +14,8 @@ import {
   type StubOptions,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
-import { clearOf } from '../../../support/pkcs11-stubbed-wraps.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
+import { clearOf } from '../../../support/pkcs11/pkcs11-stubbed-wraps.ts';
 
 const PROFILE = { ...CLOUDHSM_PROFILE, uniqueIds: false, settle: { reads: 1, intervalMs: 0 } };
 

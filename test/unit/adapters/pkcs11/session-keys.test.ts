@@ -16,7 +16,7 @@ import {
   SALT,
   unwrapCall,
   wrapCall,
-} from '../../../support/pkcs11-devices.ts';
+} from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const WRAP_ONLY = { attributes: { encrypt: false, decrypt: false, wrap: true, unwrap: true } };
 

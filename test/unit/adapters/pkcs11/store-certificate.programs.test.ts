@@ -11,9 +11,9 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { CertificateAuthority } from '../../../support/certificate-authority.ts';
-import { openStubbed } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { CertificateAuthority } from '../../../support/migration/certificate-authority.ts';
+import { openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-store-'));
 let authority: CertificateAuthority;

@@ -12,8 +12,8 @@ import { spkiOfRequest } from '../../../../src/formats/certificates/certificate-
 import { type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11-devices.ts';
-import { makeSigningPair } from '../../../support/pkcs11-private-keys.ts';
+import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-requests-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { notYet } from '../../../../src/device/adapter.ts';
-import { makeKey, openStubbed, temporaryHome } from '../../../support/pkcs11-devices.ts';
+import { makeKey, openStubbed, temporaryHome } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const generate = { type: 'aes', bits: 256, label: 'new' };
 

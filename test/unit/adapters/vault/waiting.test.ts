@@ -4,7 +4,7 @@ import { Api, type Reply, type Request } from '../../../../src/adapters/vault/ap
 import { Transit } from '../../../../src/adapters/vault/transit.ts';
 import type { Step } from '../../../../src/playbook/model.ts';
 import { withTimeout } from '../../../../src/workflows/calls/timeout.ts';
-import { refusal } from '../../../support/vault-front.ts';
+import { refusal } from '../../../support/vault/vault-front.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -4,7 +4,7 @@ import { COMMAND } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { InventoryQuery, KeyDevice } from '../../../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
-import { listKeys as listObjects, SALT } from '../../../support/pkcs11-devices.ts';
+import { listKeys as listObjects, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   type FixtureOptions,
   findingsOf,
@@ -13,7 +13,7 @@ import {
   refusalOf,
   type YubiHsmFixture,
   yubihsmFixture,
-} from '../../../support/yubihsm-adapter-devices.ts';
+} from '../../../support/yubihsm/yubihsm-adapter-devices.ts';
 
 let fixture: YubiHsmFixture;
 const open = async (options: FixtureOptions = {}, rights = {}): Promise<KeyDevice> => {

@@ -13,16 +13,16 @@ import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { serveConnector } from '../../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { openDevice } from '../../../support/adapters.ts';
-import { listKeys, openContext } from '../../../support/pkcs11-devices.ts';
+import { openDevice } from '../../../support/engine/adapters.ts';
+import { listKeys, openContext } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   make,
   openYubiHsm,
   refusalOf,
   yubihsmFixture,
   yubihsmSettings,
-} from '../../../support/yubihsm-adapter-devices.ts';
-import { putAuthenticationKey } from '../../../support/yubihsm-commands.ts';
+} from '../../../support/yubihsm/yubihsm-adapter-devices.ts';
+import { putAuthenticationKey } from '../../../support/yubihsm/yubihsm-commands.ts';
 
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { choose, confirm } from '../../../../src/cli/terminal/prompt.ts';
 import { createStyles } from '../../../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../../../src/cli/views/failure-view.ts';
-import { aTerminal, type TestTerminal } from '../../../support/terminal-input.ts';
+import { aTerminal, type TestTerminal } from '../../../support/cli/terminal-input.ts';
 
 async function untilAsked(terminal: TestTerminal): Promise<void> {
   while (terminal.asked() === '') await setImmediate();

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { createInterrupts } from '../../../../src/cli/terminal/interrupts.ts';
 import { promptSecret } from '../../../../src/cli/terminal/secret-prompt.ts';
 import { Interruption } from '../../../../src/errors/interruption.ts';
-import { aTerminal } from '../../../support/terminal-input.ts';
+import { aTerminal } from '../../../support/cli/terminal-input.ts';
 
 const interrupts = () => createInterrupts(() => undefined);
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { displayWidth } from '../../../../src/cli/terminal/display-width.ts';
 import { createStyles } from '../../../../src/cli/terminal/styles.ts';
 import { type Cell, type Column, tableLines } from '../../../../src/cli/terminal/table.ts';
-import { collect } from '../../../support/journal-fixtures.ts';
+import { collect } from '../../../support/journal/journal-fixtures.ts';
 
 const plain = createStyles(false);
 

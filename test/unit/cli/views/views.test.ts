@@ -11,9 +11,9 @@ import type { KeyRecord } from '../../../../src/keys/key-record.ts';
 import type { PlanHead, PlanItem, PlanStepLine } from '../../../../src/plan-model/model.ts';
 import type { VerifiedItem } from '../../../../src/workflows/checks/verify-run.ts';
 import type { RunResult } from '../../../../src/workflows/engine.ts';
-import { planItem } from '../../../support/journal-fixtures.ts';
-import { type MadePlan, planned } from '../../../support/plan-making.ts';
-import { aPlanHead, aPlanItem, aRecord } from '../../../support/report-journal.ts';
+import { planItem } from '../../../support/journal/journal-fixtures.ts';
+import { aPlanHead, aPlanItem, aRecord } from '../../../support/journal/report-journal.ts';
+import { type MadePlan, planned } from '../../../support/playbooks/plan-making.ts';
 
 function aScreen(width: number | null = null): {
   readonly screen: Screen;

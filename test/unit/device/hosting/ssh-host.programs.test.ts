@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SshHost } from '../../../../src/device/hosting/ssh-host.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
-import { REPOSITORY } from '../../../support/built-cli.ts';
+import { REPOSITORY } from '../../../support/cli/built-cli.ts';
 
 /** That host started so many seconds before this one. */
 const OLDER_S = 5_000;

@@ -9,9 +9,9 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { methodsOf } from '../../../../src/device/kit/device-methods.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { hangingDevice } from '../../../../src/simulators/pkcs11/hanging-module.ts';
-import { fakeDevice } from '../../../support/fake-device.ts';
-import { PLAIN_PROFILE } from '../../../support/host-profile.ts';
-import { supportProgram } from '../../../support/support-program.ts';
+import { fakeDevice } from '../../../support/engine/fake-device.ts';
+import { PLAIN_PROFILE } from '../../../support/hosts/host-profile.ts';
+import { supportProgram } from '../../../support/runner/support-program.ts';
 
 /** A device with an optional method that KeyDevice does not have yet. `host-fake-main.ts` has the same method. */
 const newerDevice = (): KeyDevice =>
@@ -30,7 +30,7 @@ async function inHost(): Promise<KeyDevice> {
     sessions: 1,
     home,
     retryPin: false,
-    program: pathToFileURL(supportProgram('host-fake-main')),
+    program: pathToFileURL(supportProgram('hosts/host-fake-main')),
     pin: async () => new Secret('1234'),
   });
   const close = (): Promise<void> => device.close().finally(() => rmSync(home, { recursive: true }));

@@ -10,8 +10,8 @@ import { allowLost } from '../../../../src/device/kit/lost-restrictions.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
 import { object } from '../../../../src/schema/shape.ts';
-import { ADAPTERS } from '../../../support/adapters.ts';
-import { filesDevice } from '../../../support/file-actions.ts';
+import { ADAPTERS } from '../../../support/engine/adapters.ts';
+import { filesDevice } from '../../../support/files/file-actions.ts';
 
 /** These bring whole objects from another YubiHSM or Vault, which knows no restrictions either. */
 const WHOLE_OBJECTS: readonly string[] = ['import-wrapped', 'import-rsa-wrapped', 'import-versions'];

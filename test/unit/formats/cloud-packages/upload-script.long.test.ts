@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type CloudServiceName, packageFor } from '../../../../src/formats/cloud-packages/cloud-package.ts';
-import { REPOSITORY } from '../../../support/built-cli.ts';
+import { REPOSITORY } from '../../../support/cli/built-cli.ts';
 
 const DESTINATIONS = {
   'azure-managed-hsm': 'https://h.managedhsm.azure.net/keys/kek/0123',
@@ -28,7 +28,7 @@ function packed(service: Service, state: Partial<Cloud> = {}, name = 'pay') {
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   mkdirSync(join(dir, 'bin'));
   const write = (file: string, text: string): void => writeFileSync(join(dir, file), text, { mode: 0o700 });
-  const stub = join(REPOSITORY, 'test/support/cloud-programs.mjs');
+  const stub = join(REPOSITORY, 'test/support/files/cloud-programs.mjs');
   for (const program of ['gcloud', 'az', 'vault', 'bao', 'oci'])
     write(`bin/${program}`, `#!/bin/sh\nexec '${process.execPath}' '${stub}' ${program} "$@"\n`);
   write('bin/sleep', '#!/bin/sh\n');

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { surveyCommands } from '../../../../src/migration/survey/survey-commands.ts';
-import { aRecord } from '../../../support/report-journal.ts';
+import { aRecord } from '../../../support/journal/report-journal.ts';
 
 test.each([
   [

@@ -1,13 +1,13 @@
 /**
  * Tests the routes of a survey that do not depend on the capabilities of a device.
- * test/integration/survey-softhsm.long.test.ts tests the others.
+ * test/integration/modules/survey-softhsm.long.test.ts tests the others.
  */
 import { expect, it } from 'vitest';
 import { type KeyRecord, locatorName } from '../../../../src/keys/key-record.ts';
 import { PlannedRoutes } from '../../../../src/migration/survey/planned-routes.ts';
 import { type Destination, type Successor, survey } from '../../../../src/migration/survey/survey.ts';
 import type { Plan, PlanItem } from '../../../../src/plan-model/model.ts';
-import { arrived, ledgerAfter, recordedRun } from '../../../support/ledger-runs.ts';
+import { arrived, ledgerAfter, recordedRun } from '../../../support/journal/ledger-runs.ts';
 
 const key = (more: Partial<KeyRecord> = {}): KeyRecord => ({
   locator: { serial: '1', class: 'secret', type: 'aes', id: '01', label: '61', fingerprint: null },

@@ -8,7 +8,6 @@ import { describe, expect, test } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClusterStore } from '../../../../src/simulators/cluster/cluster-store.ts';
-import { openDevice } from '../../../support/adapters.ts';
 import {
   aCluster,
   cryptoUser,
@@ -19,9 +18,10 @@ import {
   PASSWORD,
   refusalOf,
   userId,
-} from '../../../support/cluster-fixtures.ts';
-import { makeKey, openContext, openSimulated, SALT } from '../../../support/pkcs11-devices.ts';
-import { supportProgram } from '../../../support/support-program.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
+import { openDevice } from '../../../support/engine/adapters.ts';
+import { makeKey, openContext, openSimulated, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { supportProgram } from '../../../support/runner/support-program.ts';
 
 const firstUse = async (device: KeyDevice) =>
   await device.fingerprint({ key: await makeKey(device), salt: SALT, methods: ['encrypt-ecb'] });
@@ -29,7 +29,7 @@ const firstUse = async (device: KeyDevice) =>
 const folder = (): string => mkdtempSync(join(tmpdir(), 'keyferry-cluster-'));
 
 function start(stateDir: string, name: string, count: number): { child: ChildProcess; lines: string[] } {
-  const child = spawn(process.execPath, [supportProgram('cluster-child'), stateDir, name, String(count)], {
+  const child = spawn(process.execPath, [supportProgram('cloudhsm/cluster-child'), stateDir, name, String(count)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const lines: string[] = [];

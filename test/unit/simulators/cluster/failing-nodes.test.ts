@@ -15,7 +15,7 @@ import {
   refusalOf,
   register,
   userId,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 const ckr = (value: number) => expect.objectContaining({ value });
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { ulongValue } from '../../../../src/simulators/pkcs11/attributes.ts';
-import { aCluster, flag, logIn } from '../../../support/cluster-fixtures.ts';
+import { aCluster, flag, logIn } from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 test.each([
   ['2048 bits, e = 65537', 2048, [1, 0, 1], null],

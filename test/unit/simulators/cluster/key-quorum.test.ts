@@ -25,7 +25,7 @@ import {
   rsaTemplates,
   signed,
   userId,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 const WRAP = { type: CLOUDHSM_CKM.AES_KEY_WRAP_ZERO_PAD };
 const CMAC = { type: CKM.AES_CMAC };

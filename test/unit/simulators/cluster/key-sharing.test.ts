@@ -15,7 +15,7 @@ import {
   rsaTemplates,
   unwrapTemplate,
   userId,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 const WRAP = { type: CLOUDHSM_CKM.AES_KEY_WRAP_ZERO_PAD };
 

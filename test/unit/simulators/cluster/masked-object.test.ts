@@ -18,7 +18,7 @@ import {
   refusalOf,
   rsaTemplates,
   userId,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 const ALL = Object.values(CKA).filter((type) => type !== CKA.VALUE);
 

@@ -16,8 +16,8 @@ import {
   makeAes,
   rsaTemplates,
   unwrapTemplate,
-} from '../../../support/cluster-fixtures.ts';
-import { slowRefusalOf } from '../../../support/cryptoki-templates.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
+import { slowRefusalOf } from '../../../support/pkcs11/cryptoki-templates.ts';
 
 let client: Client;
 const kcvOf = (key: bigint): Uint8Array | null | undefined =>

@@ -7,7 +7,7 @@ import {
   PASSWORD,
   refusalOf,
   userId,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 describe('users of one HSM', () => {
   test('exist in a new cluster: the first officer with id 1 and the appliance user with id 2', async () => {

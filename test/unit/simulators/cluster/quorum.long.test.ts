@@ -15,7 +15,7 @@ import {
   refusalOf,
   register,
   signed,
-} from '../../../support/cluster-fixtures.ts';
+} from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 const signer1 = aSigner();
 const signer2 = aSigner();

@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
-import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/console-fixture.ts';
-import { signTokenFile } from '../../../support/quorum-officers.ts';
+import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
+import { signTokenFile } from '../../../support/cloudhsm/quorum-officers.ts';
 
 interface ShownKey {
   readonly 'key-reference': string;

@@ -11,7 +11,13 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HsmNode, HsmRefusal, type SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
+import {
+  aFixture,
+  consoleCluster,
+  type Fixture,
+  keyHandleIn,
+  PASSWORDS,
+} from '../../../support/cloudhsm/console-fixture.ts';
 
 let dir: string;
 let cluster: SimulatedCluster;

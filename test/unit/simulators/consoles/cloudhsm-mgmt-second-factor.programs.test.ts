@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
-import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/console-fixture.ts';
+import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
 
 interface AuthData {
   readonly Version: string;

@@ -10,7 +10,13 @@ import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluste
 import { readApprovalFile } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/commands/quorum.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
+import {
+  aFixture,
+  consoleCluster,
+  type Fixture,
+  keyHandleIn,
+  PASSWORDS,
+} from '../../../support/cloudhsm/console-fixture.ts';
 
 let cluster: SimulatedCluster;
 let fixture: Fixture;

@@ -10,8 +10,8 @@ import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluste
 import type { ClusterIdentity } from '../../../../src/simulators/cluster/hsm-certificates.ts';
 import { openCluster } from '../../../../src/simulators/cluster/open-cluster.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
-import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../support/attestation-fixtures.ts';
-import { aFixture, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/console-fixture.ts';
+import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../support/cloudhsm/attestation-fixtures.ts';
+import { aFixture, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
 
 const PASS = 'Attestation Check : [PASS]';
 

@@ -5,8 +5,8 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { keyHandleIn } from '../../../support/console-fixture.ts';
-import { aKmuFixture, pairIn } from '../../../support/kmu-fixture.ts';
+import { keyHandleIn } from '../../../support/cloudhsm/console-fixture.ts';
+import { aKmuFixture, pairIn } from '../../../support/cloudhsm/kmu-fixture.ts';
 
 describe('genECCKeyPair', () => {
   test.each([

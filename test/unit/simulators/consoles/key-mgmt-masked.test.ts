@@ -1,8 +1,8 @@
 /** Tests the commands extractMaskedObject and insertMaskedObject of key_mgmt_util. */
 import { statSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { keyHandleIn } from '../../../support/console-fixture.ts';
-import { aKmuFixture } from '../../../support/kmu-fixture.ts';
+import { keyHandleIn } from '../../../support/cloudhsm/console-fixture.ts';
+import { aKmuFixture } from '../../../support/cloudhsm/kmu-fixture.ts';
 
 test('a key that cannot be exported can be written as a masked object and inserted with a new handle', async () => {
   const fixture = await aKmuFixture();

@@ -5,8 +5,8 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { keyHandleIn } from '../../../support/console-fixture.ts';
-import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/kmu-fixture.ts';
+import { keyHandleIn } from '../../../support/cloudhsm/console-fixture.ts';
+import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/cloudhsm/kmu-fixture.ts';
 
 const RSA = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
 const EC = generateKeyPairSync('ec', { namedCurve: 'secp256k1' }).privateKey;

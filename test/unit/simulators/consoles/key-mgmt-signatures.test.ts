@@ -3,8 +3,8 @@ import { createPublicKey, verify, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
-import { aFixture, PASSWORDS } from '../../../support/console-fixture.ts';
-import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/kmu-fixture.ts';
+import { aFixture, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
+import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/cloudhsm/kmu-fixture.ts';
 
 const DATA = Buffer.from('what is signed');
 

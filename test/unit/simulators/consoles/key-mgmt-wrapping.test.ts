@@ -2,8 +2,8 @@
 import { createDecipheriv, privateDecrypt } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { keyHandleIn } from '../../../support/console-fixture.ts';
-import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/kmu-fixture.ts';
+import { keyHandleIn } from '../../../support/cloudhsm/console-fixture.ts';
+import { aKmuFixture, type KmuFixture, pairIn } from '../../../support/cloudhsm/kmu-fixture.ts';
 
 /** The bytes of a key, by exSymKey. */
 async function bytesOf(fixture: KmuFixture, key: string): Promise<Buffer> {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Answer, aKey, aKmsService, anExternalKey } from '../../../support/kms-service-client.ts';
+import { type Answer, aKey, aKmsService, anExternalKey } from '../../../support/kms/kms-service-client.ts';
 
 const aliasArn = (name: string) => `arn:aws:kms:eu-west-1:123456789012:${name}`;
 const ofKey = async (kms: Awaited<ReturnType<typeof aKmsService>>, KeyId: string): Promise<string[]> =>

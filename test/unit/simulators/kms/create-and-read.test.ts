@@ -1,6 +1,6 @@
 import { createPublicKey } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { type Answer, aKey, aKmsService, anExternalKey, START_MS } from '../../../support/kms-service-client.ts';
+import { type Answer, aKey, aKmsService, anExternalKey, START_MS } from '../../../support/kms/kms-service-client.ts';
 
 const UNKNOWN = '11111111-2222-3333-4444-555555555555';
 

@@ -21,7 +21,7 @@ import {
   HYBRID_SHA_256,
   importInput,
   type KmsUnderTest,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const text = (plain: string): string => base64(Buffer.from(plain));
 const spki = (PublicKey: string) =>

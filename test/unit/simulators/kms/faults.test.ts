@@ -2,15 +2,15 @@ import { describe, expect, it } from 'vitest';
 import { valueProblem } from '../../../../src/schema/check-value.ts';
 import { KMS_FAULTS_SHAPE, type KmsFault, readKmsFaults } from '../../../../src/simulators/kms/faults.ts';
 import { DroppedConnection } from '../../../../src/simulators/kms/kms-service.ts';
-import { aFolder } from '../../../support/journal-folder.ts';
-import { createdKey, openKms } from '../../../support/kms-device-fixtures.ts';
+import { aFolder } from '../../../support/journal/journal-folder.ts';
+import { createdKey, openKms } from '../../../support/kms/kms-device-fixtures.ts';
 import {
   type Answer,
   aKey,
   aKmsService,
   anExternalKey,
   type KmsUnderTest,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const withFaults = (...faults: KmsFault[]): Promise<KmsUnderTest> => aKmsService({ faults: { faults } });
 const count = async (kms: KmsUnderTest): Promise<number> => (await kms.call('ListKeys')).Keys.length;

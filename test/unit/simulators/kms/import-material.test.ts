@@ -24,7 +24,7 @@ import {
   stateOf,
   WRAPPING_KEY,
   wrapFor,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -9,7 +9,7 @@ import {
   type KmsUnderTest,
   START_MS,
   stateOf,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const arn = (id: string) => `arn:aws:kms:eu-west-1:123456789012:key/${id}`;

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { KmsFault } from '../../../../src/simulators/kms/faults.ts';
 import { serveKms } from '../../../../src/simulators/kms/kms-server.ts';
 import type { ListeningServer } from '../../../../src/simulators/listen.ts';
-import { aKmsService, type KmsUnderTest } from '../../../support/kms-service-client.ts';
+import { aKmsService, type KmsUnderTest } from '../../../support/kms/kms-service-client.ts';
 
 const open: ListeningServer[] = [];
 afterEach(async () => {

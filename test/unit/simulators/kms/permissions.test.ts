@@ -1,6 +1,6 @@
 /** With an IAM policy, the simulated AWS KMS denies what the real service denies. */
 import { expect, it } from 'vitest';
-import { aKmsService, type KmsUnderTest } from '../../../support/kms-service-client.ts';
+import { aKmsService, type KmsUnderTest } from '../../../support/kms/kms-service-client.ts';
 
 const CALLER = 'arn:aws:iam::123456789012:user/keyferry';
 const ACCOUNT = 'arn:aws:iam::123456789012:root';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Answer, aKey, aKmsService } from '../../../support/kms-service-client.ts';
+import { type Answer, aKey, aKmsService } from '../../../support/kms/kms-service-client.ts';
 
 const ROOT = 'arn:aws:iam::123456789012:root';
 const ME = 'arn:aws:iam::123456789012:user/keyferry';

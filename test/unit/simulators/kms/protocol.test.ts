@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { HttpRequest } from '../../../../src/simulators/kms/kms-service.ts';
-import { aKey, aKmsService, textOf } from '../../../support/kms-service-client.ts';
+import { aKey, aKmsService, textOf } from '../../../support/kms/kms-service-client.ts';
 
 const request = (fields: Partial<HttpRequest> = {}): HttpRequest => ({
   method: 'POST',

@@ -14,7 +14,7 @@ import {
   type KmsUnderTest,
   START_MS,
   stateOf,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const DAY_MS = 86_400_000;
 const IRELAND = 'eu-west-1';

@@ -10,7 +10,7 @@ import {
   type KmsUnderTest,
   START_MS,
   stateOf,
-} from '../../../support/kms-service-client.ts';
+} from '../../../support/kms/kms-service-client.ts';
 
 const NEW = { ImportType: 'NEW_KEY_MATERIAL' };
 const DAY_MS = 24 * 3_600_000;

@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { NOT_SIMULATED, OPERATIONS } from '../../../../src/simulators/kms/operation-table.ts';
-import { aKmsService, type KmsUnderTest } from '../../../support/kms-service-client.ts';
-import { MODEL, type ModelShape, mayRaise, problemsOf, shapeOf } from '../../../support/kms-service-model.ts';
+import { aKmsService, type KmsUnderTest } from '../../../support/kms/kms-service-client.ts';
+import { MODEL, type ModelShape, mayRaise, problemsOf, shapeOf } from '../../../support/kms/kms-service-model.ts';
 
 /** What a member is spelt like in the service's messages: `tags.1.member.tagKey`. */
 const spelt = (name: string): string => `${name.charAt(0).toLowerCase()}${name.slice(1)}`;

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { HttpRequest } from '../../../../src/simulators/kms/kms-server.ts';
 import { type HttpResponse, openKmsService, type SignatureMode } from '../../../../src/simulators/kms/kms-service.ts';
-import { textOf } from '../../../support/kms-service-client.ts';
+import { textOf } from '../../../support/kms/kms-service-client.ts';
 
 interface Recorded {
   readonly requests: readonly {

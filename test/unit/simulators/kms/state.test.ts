@@ -14,8 +14,8 @@ import {
   type KmsUnderTest,
   START_MS,
   stateOf,
-} from '../../../support/kms-service-client.ts';
-import { supportProgram } from '../../../support/support-program.ts';
+} from '../../../support/kms/kms-service-client.ts';
+import { supportProgram } from '../../../support/runner/support-program.ts';
 
 const folders: string[] = [];
 function aFolder(): string {
@@ -143,7 +143,7 @@ describe('kill -9', () => {
     const dir = aFolder();
     const answered: { KeyId: string; CiphertextBlob: string; plaintext: string }[] = [];
     for (const lines of [1, 13, 30, 5]) {
-      const child = spawn(process.execPath, [supportProgram('kms-service-child'), dir], {
+      const child = spawn(process.execPath, [supportProgram('kms/kms-service-child'), dir], {
         stdio: ['ignore', 'pipe', 'inherit'],
       });
       let text = '';

@@ -3,9 +3,9 @@ import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
 import { CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { Fault } from '../../../../src/simulators/pkcs11/faults.ts';
-import { aModule, makeAes, USER_PIN } from '../../../support/cryptoki-module.ts';
-import { refusalOf, slowRefusalOf, template } from '../../../support/cryptoki-templates.ts';
-import { openSimulated } from '../../../support/pkcs11-devices.ts';
+import { aModule, makeAes, USER_PIN } from '../../../support/pkcs11/cryptoki-module.ts';
+import { refusalOf, slowRefusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';
+import { openSimulated } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const withFaults = (...faults: Fault[]) => aModule({ faults: { seed: 7, faults } });
 

@@ -11,8 +11,8 @@ import {
   makeRsa,
   oaep,
   shown,
-} from '../../../support/cryptoki-module.ts';
-import { secretKey, slowRefusalOf, type TemplateValues, template } from '../../../support/cryptoki-templates.ts';
+} from '../../../support/pkcs11/cryptoki-module.ts';
+import { secretKey, slowRefusalOf, type TemplateValues, template } from '../../../support/pkcs11/cryptoki-templates.ts';
 
 const KW: Mechanism = { type: CKM.AES_KEY_WRAP };
 const KWP: Mechanism = { type: CKM.AES_KEY_WRAP_KWP };

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKF, CKO, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { aModule, makeAes, OFFICER_PIN, USER_PIN } from '../../../support/cryptoki-module.ts';
-import { refusalOf, slowRefusalOf, template } from '../../../support/cryptoki-templates.ts';
+import { aModule, makeAes, OFFICER_PIN, USER_PIN } from '../../../support/pkcs11/cryptoki-module.ts';
+import { refusalOf, slowRefusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';
 
 const tokenWith = (values: object) => ({
   personality: { tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, ...values })) },

@@ -7,9 +7,9 @@ import { CKA, CKF, CKR, CKU } from '../../../../src/adapters/pkcs11/module/const
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../../../src/simulators/state-file.ts';
-import { aModule, type ModuleUnderTest, makeAes, makeRsa, shown } from '../../../support/cryptoki-module.ts';
-import { refusalOf, template } from '../../../support/cryptoki-templates.ts';
-import { supportProgram } from '../../../support/support-program.ts';
+import { aModule, type ModuleUnderTest, makeAes, makeRsa, shown } from '../../../support/pkcs11/cryptoki-module.ts';
+import { refusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';
+import { supportProgram } from '../../../support/runner/support-program.ts';
 
 const aDir = () => join(mkdtempSync(join(tmpdir(), 'keyferry-sim-')), 'state');
 const labels = (under: ModuleUnderTest): string[] =>
@@ -157,7 +157,7 @@ describe('several processes at once', () => {
 });
 
 const WRITER = `
-const { aModule, makeAes } = await import(${JSON.stringify(supportProgram('cryptoki-module'))});
+const { aModule, makeAes } = await import(${JSON.stringify(supportProgram('pkcs11/cryptoki-module'))});
 const { writeSync } = await import('node:fs');
 const under = aModule({ stateDir: process.env.STATE_DIR });
 for (let i = 0; ; i += 1) { await makeAes(under, { LABEL: 'w' + i }); writeSync(1, 'w' + i + '\\n'); }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKK, CKM, CKO, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { readUlong, ulongValue } from '../../../../src/simulators/pkcs11/attributes.ts';
-import { aModule, isSet, makeAes, makeRsa, OFFICER_PIN, shown } from '../../../support/cryptoki-module.ts';
-import { refusalOf, secretKey, slowRefusalOf, template } from '../../../support/cryptoki-templates.ts';
+import { aModule, isSet, makeAes, makeRsa, OFFICER_PIN, shown } from '../../../support/pkcs11/cryptoki-module.ts';
+import { refusalOf, secretKey, slowRefusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';
 
 const KEY = Buffer.alloc(16, 7);
 

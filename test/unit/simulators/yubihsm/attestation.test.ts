@@ -8,9 +8,9 @@ import type { AlgorithmName } from '../../../../src/adapters/yubihsm/wire/algori
 import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { issueCertificate, nameOf, validityOf } from '../../../../src/simulators/issue-certificate.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { aPrivateKey, primesOf } from '../../../support/yubihsm-device-keys.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { aPrivateKey, primesOf } from '../../../support/yubihsm/yubihsm-device-keys.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let device: SimulatedYubiHsm;
 let client: DeviceClient;

@@ -10,8 +10,8 @@ import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { COMMAND, type CommandName } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { FirmwareLevel } from '../../../../src/simulators/yubihsm/firmware.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { callOutside, DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { callOutside, DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let device: SimulatedYubiHsm;
 let client: DeviceClient;

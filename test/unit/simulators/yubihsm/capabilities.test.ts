@@ -15,8 +15,8 @@ import { COMMAND, type CommandName, commandName } from '../../../../src/adapters
 import { decodeObjectInfo, OBJECT_TYPE, type ObjectTypeName } from '../../../../src/adapters/yubihsm/wire/objects.ts';
 import { COMMANDS } from '../../../../src/simulators/yubihsm/commands/all-commands.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, headed, loginAs, type Wanted, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, headed, loginAs, type Wanted, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let client: DeviceClient;
 

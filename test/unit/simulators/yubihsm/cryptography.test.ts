@@ -20,9 +20,9 @@ import { ALGORITHM, type AlgorithmName } from '../../../../src/adapters/yubihsm/
 import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { digestOfLabel } from '../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm-device-keys.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm/yubihsm-device-keys.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let client: DeviceClient;
 

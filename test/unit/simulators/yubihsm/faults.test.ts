@@ -6,8 +6,8 @@ import {
   type YubiHsmFault,
 } from '../../../../src/simulators/yubihsm/faults.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient } from '../../../support/yubihsm-device-client.ts';
-import { expectOuter, expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectOuter, expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 const open = (...faults: YubiHsmFault[]): Promise<SimulatedYubiHsm> =>
   openSimulatedYubiHsm({ stateDir: null, faults: { faults } });

@@ -6,8 +6,8 @@ import { ALGORITHM } from '../../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { COMMAND, type CommandName, encodeFrame } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { FirmwareLevel } from '../../../../src/simulators/yubihsm/firmware.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { callOutside, DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectOuter, expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { callOutside, DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectOuter, expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 const open = async (firmware: FirmwareLevel): Promise<DeviceClient> =>
   await DeviceClient.open(await openSimulatedYubiHsm({ stateDir: null, firmware }));

@@ -8,7 +8,7 @@ import { COMMAND, decodeFrame, encodeFrame } from '../../../../src/adapters/yubi
 
 import { COMMANDS } from '../../../../src/simulators/yubihsm/commands/all-commands.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, headed, withId } from '../../../support/yubihsm-device-client.ts';
+import { DeviceClient, headed, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
 
 const isReply = (reply: Uint8Array, type: number): boolean => {
   const frame = decodeFrame(reply);

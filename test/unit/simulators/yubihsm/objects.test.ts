@@ -8,9 +8,9 @@ import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { COMMAND } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE, type ObjectTypeName } from '../../../../src/adapters/yubihsm/wire/objects.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, headed, loginAs, type Wanted, withId } from '../../../support/yubihsm-device-client.ts';
-import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm-device-keys.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, headed, loginAs, type Wanted, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm/yubihsm-device-keys.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let client: DeviceClient;
 

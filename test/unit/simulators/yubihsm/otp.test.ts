@@ -7,8 +7,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { AlgorithmName } from '../../../../src/adapters/yubihsm/wire/algorithms.ts';
 import type { CapabilityName } from '../../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, loginAs, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, loginAs, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let client: DeviceClient;
 beforeEach(async () => {

@@ -10,9 +10,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { decodeDeviceLog, followsInLog } from '../../../../src/adapters/yubihsm/commands/audit-log.ts';
 import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { supportProgram } from '../../../support/support-program.ts';
-import { DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { supportProgram } from '../../../support/runner/support-program.ts';
+import { DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let folder: string;
 const opened: SimulatedYubiHsm[] = [];
@@ -84,7 +84,7 @@ test('kill -9 during a write loses nothing that was answered', async () => {
   writeFileSync(
     child,
     `import { openSimulatedYubiHsm } from '${root}/dist/simulators/yubihsm/simulated-yubihsm.js';
-     import { DeviceClient } from '${supportProgram('yubihsm-device-client')}';
+     import { DeviceClient } from '${supportProgram('yubihsm/yubihsm-device-client')}';
      const client = await DeviceClient.open(await openSimulatedYubiHsm({ stateDir: ${JSON.stringify(stateDir)}, firmware: '2.2' }));
      for (let id = 2; id < 250; id += 1) {
        await client.create('put-opaque', { id, algorithm: 'opaque-data' }, Buffer.alloc(300, id));

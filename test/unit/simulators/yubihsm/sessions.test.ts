@@ -10,8 +10,8 @@ import { ALGORITHM } from '../../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { COMMAND, encodeFrame } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { callOutside, DeviceClient, withId } from '../../../support/yubihsm-device-client.ts';
-import { expectOuter, expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { callOutside, DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { expectOuter, expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let device: SimulatedYubiHsm;
 let nowMs: number;

@@ -17,9 +17,9 @@ import {
   type WrappedObject,
 } from '../../../../src/adapters/yubihsm/wire/wrapped-object.ts';
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { DeviceClient, headed, loginAs, withId } from '../../../support/yubihsm-device-client.ts';
-import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm-device-keys.ts';
-import { expectRefused } from '../../../support/yubihsm-device-refusals.ts';
+import { DeviceClient, headed, loginAs, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
+import { aPrivateKey, modulusOf, primesOf } from '../../../support/yubihsm/yubihsm-device-keys.ts';
+import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
 let client: DeviceClient;
 const WRAP_KEY = randomBytes(32);

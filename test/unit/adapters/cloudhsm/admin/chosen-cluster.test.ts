@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { readUsers } from '../../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { checkCluster, onCluster } from '../../../../../src/adapters/cloudhsm/admin/chosen-cluster.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
-import { aCluster, PASSWORD } from '../../../../support/cluster-fixtures.ts';
+import { aCluster, PASSWORD } from '../../../../support/cloudhsm/cluster-fixtures.ts';
 
 type Clusters = Readonly<Record<string, readonly string[]>>;
 

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
-import { administered, failingAt, perform, silentAfter } from '../../../../support/cluster-administration.ts';
-import { aCluster } from '../../../../support/cluster-fixtures.ts';
-import { SALT } from '../../../../support/pkcs11-devices.ts';
+import { administered, failingAt, perform, silentAfter } from '../../../../support/cloudhsm/cluster-administration.ts';
+import { aCluster } from '../../../../support/cloudhsm/cluster-fixtures.ts';
+import { SALT } from '../../../../support/pkcs11/pkcs11-devices.ts';
 
 async function aKey(device: KeyDevice, more: Readonly<Record<string, unknown>> = {}): Promise<KeyRef> {
   const attributes = { wrap: true, unwrap: true };

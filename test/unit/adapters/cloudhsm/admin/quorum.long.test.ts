@@ -8,9 +8,9 @@ import type { KeyferryError } from '../../../../../src/errors/keyferry-error.ts'
 import { Secret } from '../../../../../src/keys/secret.ts';
 import type { SimulatedCluster } from '../../../../../src/simulators/cluster/cluster.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
-import { administered, intent, perform, silentAfter } from '../../../../support/cluster-administration.ts';
-import { aCluster, nodeAt, PASSWORD } from '../../../../support/cluster-fixtures.ts';
-import { aCeremony, type Ceremony, OfficerTerminal } from '../../../../support/quorum-officers.ts';
+import { administered, intent, perform, silentAfter } from '../../../../support/cloudhsm/cluster-administration.ts';
+import { aCluster, nodeAt, PASSWORD } from '../../../../support/cloudhsm/cluster-fixtures.ts';
+import { aCeremony, type Ceremony, OfficerTerminal } from '../../../../support/cloudhsm/quorum-officers.ts';
 
 const password = new Secret('correct-horse');
 const alice = { username: 'alice', role: 'crypto-user', password };

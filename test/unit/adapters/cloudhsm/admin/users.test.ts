@@ -1,9 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { Secret } from '../../../../../src/keys/secret.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
-import { administered, failingAt, intent, perform, silentAfter } from '../../../../support/cluster-administration.ts';
-import { aCluster, nodeAt, PASSWORD } from '../../../../support/cluster-fixtures.ts';
-import { temporaryHome } from '../../../../support/pkcs11-devices.ts';
+import {
+  administered,
+  failingAt,
+  intent,
+  perform,
+  silentAfter,
+} from '../../../../support/cloudhsm/cluster-administration.ts';
+import { aCluster, nodeAt, PASSWORD } from '../../../../support/cloudhsm/cluster-fixtures.ts';
+import { temporaryHome } from '../../../../support/pkcs11/pkcs11-devices.ts';
 
 const password = new Secret('correct-horse');
 const alice = { username: 'Alice', role: 'crypto-user', password };

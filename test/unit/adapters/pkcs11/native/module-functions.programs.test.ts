@@ -10,8 +10,8 @@ import { boolAttribute, ulongAttribute } from '../../../../../src/adapters/pkcs1
 import { CKA, CKG, CKK, CKM, CKO, CKR, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import { CallMemory } from '../../../../../src/adapters/pkcs11/native/module-functions.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
-import { badModule } from '../../../../support/bad-modules/compile.ts';
-import { makeSoftHsmToken, useSoftHsm } from '../../../../support/softhsm.ts';
+import { badModule } from '../../../../support/modules/bad-modules/compile.ts';
+import { makeSoftHsmToken, useSoftHsm } from '../../../../support/modules/softhsm.ts';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;

@@ -12,8 +12,8 @@ import type {
 } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { RunningCalls } from '../../../../../src/adapters/pkcs11/native/module-functions.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
-import { badModule } from '../../../../support/bad-modules/compile.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/softhsm.ts';
+import { badModule } from '../../../../support/modules/bad-modules/compile.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/modules/softhsm.ts';
 
 const bool = (type: number, value: boolean): Attribute => ({ type, value: Uint8Array.of(value ? 1 : 0) });
 const bytes = (type: number, value: Uint8Array): Attribute => ({ type, value });

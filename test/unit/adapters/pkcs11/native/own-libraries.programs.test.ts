@@ -3,8 +3,8 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runCli } from '../../../../support/cli-in-process.ts';
-import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/softhsm.ts';
+import { runCli } from '../../../../support/cli/cli-in-process.ts';
+import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/modules/softhsm.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'own-libraries-'));
 const token = makeSoftHsmToken({ dir });

@@ -13,8 +13,8 @@ import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { parametersOf } from '../../../../../src/keys/curve.ts';
 import type { Curve } from '../../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
-import { listKeys, refOf, SALT } from '../../../../support/pkcs11-devices.ts';
-import { makeSoftHsmToken, useSoftHsm } from '../../../../support/softhsm.ts';
+import { makeSoftHsmToken, useSoftHsm } from '../../../../support/modules/softhsm.ts';
+import { listKeys, refOf, SALT } from '../../../../support/pkcs11/pkcs11-devices.ts';
 
 let module: Cryptoki;
 let device: KeyDevice;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
-import { makeNssToken } from '../../../../support/nss.ts';
+import { makeNssToken } from '../../../../support/modules/nss.ts';
 
 test.each([
   ['', false],

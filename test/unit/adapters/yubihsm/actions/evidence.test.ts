@@ -13,8 +13,8 @@ import {
   type Stub,
   type YubiHsmFixture,
   yubihsmFixture,
-} from '../../../../support/yubihsm-adapter-devices.ts';
-import { setOption } from '../../../../support/yubihsm-set-option.ts';
+} from '../../../../support/yubihsm/yubihsm-adapter-devices.ts';
+import { setOption } from '../../../../support/yubihsm/yubihsm-set-option.ts';
 
 let fixture: YubiHsmFixture;
 const open = async (rights = {}) => {

@@ -10,7 +10,7 @@ import {
   refusalOf,
   type YubiHsmFixture,
   yubihsmFixture,
-} from '../../../../support/yubihsm-adapter-devices.ts';
+} from '../../../../support/yubihsm/yubihsm-adapter-devices.ts';
 
 let fixture: YubiHsmFixture;
 const open = async (options: FixtureOptions = {}, rights = {}) => {

@@ -15,7 +15,7 @@ import {
   refusalOf,
   type YubiHsmFixture,
   yubihsmFixture,
-} from '../../../../support/yubihsm-adapter-devices.ts';
+} from '../../../../support/yubihsm/yubihsm-adapter-devices.ts';
 
 const fixtures: YubiHsmFixture[] = [];
 async function newFixture(options: FixtureOptions = {}): Promise<YubiHsmFixture> {

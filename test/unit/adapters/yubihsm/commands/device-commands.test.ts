@@ -15,8 +15,8 @@ import {
   readSwitches,
 } from '../../../../../src/adapters/yubihsm/commands/device.ts';
 import { WireError } from '../../../../../src/adapters/yubihsm/wire/bytes.ts';
-import { blinkDevice, echo, resetDevice } from '../../../../support/yubihsm-commands.ts';
-import { setOption } from '../../../../support/yubihsm-set-option.ts';
+import { blinkDevice, echo, resetDevice } from '../../../../support/yubihsm/yubihsm-commands.ts';
+import { setOption } from '../../../../support/yubihsm/yubihsm-set-option.ts';
 import {
   describeCommands,
   type Example,
@@ -24,7 +24,7 @@ import {
   fill,
   NOTHING,
   times,
-} from '../../../../support/yubihsm-wire-examples.ts';
+} from '../../../../support/yubihsm/yubihsm-wire-examples.ts';
 
 const EXAMPLES: readonly Example[] = [
   example('echo', echo, fill(2), {

@@ -27,7 +27,7 @@ import {
   putAsymmetricKey,
   putAuthenticationKey,
   putHmacKey,
-} from '../../../../support/yubihsm-commands.ts';
+} from '../../../../support/yubihsm/yubihsm-commands.ts';
 
 import {
   base,
@@ -42,8 +42,8 @@ import {
   LABEL,
   NOTHING,
   times,
-} from '../../../../support/yubihsm-wire-examples.ts';
-import { fromHex } from '../../../../support/yubihsm-wire-vectors.ts';
+} from '../../../../support/yubihsm/yubihsm-wire-examples.ts';
+import { fromHex } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const INFO = `00000000000100800150006000050 30c0102${LABEL}0000000000000000`.replaceAll(' ', '');
 

@@ -12,9 +12,15 @@ import {
   signEddsa,
   signPkcs1,
   signPss,
-} from '../../../../support/yubihsm-commands.ts';
-import { describeCommands, type Example, example, fill, times } from '../../../../support/yubihsm-wire-examples.ts';
-import { fromHex } from '../../../../support/yubihsm-wire-vectors.ts';
+} from '../../../../support/yubihsm/yubihsm-commands.ts';
+import {
+  describeCommands,
+  type Example,
+  example,
+  fill,
+  times,
+} from '../../../../support/yubihsm/yubihsm-wire-examples.ts';
+import { fromHex } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 function fromHexArray(hex: string): Uint8Array {
   return new Uint8Array(fromHex(hex));

@@ -10,7 +10,7 @@ import {
 } from '../../../../../src/adapters/yubihsm/commands/wrapping.ts';
 import { ALGORITHM } from '../../../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { WireError } from '../../../../../src/adapters/yubihsm/wire/bytes.ts';
-import { unwrapData, wrapData } from '../../../../support/yubihsm-commands.ts';
+import { unwrapData, wrapData } from '../../../../support/yubihsm/yubihsm-commands.ts';
 import {
   base,
   describeCommands,
@@ -20,7 +20,7 @@ import {
   HEADER,
   IMPORTED,
   times,
-} from '../../../../support/yubihsm-wire-examples.ts';
+} from '../../../../support/yubihsm/yubihsm-wire-examples.ts';
 
 const oaep = {
   oaepAlgorithm: ALGORITHM['rsa-oaep-sha256'],

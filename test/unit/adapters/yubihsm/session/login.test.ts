@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { passwordLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
-import { imitateFipsMode } from '../../../../support/fips-mode.ts';
+import { imitateFipsMode } from '../../../../support/runner/fips-mode.ts';
 
 test('a password that Node.js refuses in FIPS mode leads to the login with a private key', async () => {
   imitateFipsMode();

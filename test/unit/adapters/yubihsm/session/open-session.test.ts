@@ -3,10 +3,15 @@ import { describe, expect, test } from 'vitest';
 import { privateKeyLogin, wipeLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../../../../src/adapters/yubihsm/session/open-session.ts';
 import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
-import { echo } from '../../../../support/yubihsm-commands.ts';
-import { factoryLogin, openWireSession, WireConnector } from '../../../../support/yubihsm-wire-connector.ts';
-import { errorFrame, frameOf, WireDevice, type WireDeviceOptions } from '../../../../support/yubihsm-wire-device.ts';
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { echo } from '../../../../support/yubihsm/yubihsm-commands.ts';
+import { factoryLogin, openWireSession, WireConnector } from '../../../../support/yubihsm/yubihsm-wire-connector.ts';
+import {
+  errorFrame,
+  frameOf,
+  WireDevice,
+  type WireDeviceOptions,
+} from '../../../../support/yubihsm/yubihsm-wire-device.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const echoing: WireDeviceOptions['answer'] = ({ type, payload }) => frameOf(type | 0x80, payload);
 const wired = (options: Partial<WireDeviceOptions> = {}): WireConnector =>

@@ -6,7 +6,7 @@ import {
   SecureChannel,
 } from '../../../../../src/adapters/yubihsm/session/secure-channel.ts';
 
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const host = new Uint8Array(8);
 const card = fromHex(VECTORS.login.created).subarray(4, 12);

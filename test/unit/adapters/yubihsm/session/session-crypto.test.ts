@@ -8,8 +8,8 @@ import {
   wipeSessionKeys,
   x963Sha256,
 } from '../../../../../src/adapters/yubihsm/session/secure-channel.ts';
-import { referenceCmac } from '../../../../support/yubihsm-wire-device.ts';
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { referenceCmac } from '../../../../support/yubihsm/yubihsm-wire-device.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 describe('CMAC', () => {
   test.each(VECTORS.cmac.cases)('is RFC 4493: $mac', ({ message, mac }) => {

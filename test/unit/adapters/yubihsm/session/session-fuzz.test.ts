@@ -11,8 +11,8 @@ import {
   type OnReply,
   openWireSession,
   WireConnector,
-} from '../../../../support/yubihsm-wire-connector.ts';
-import { frameOf, WireDevice } from '../../../../support/yubihsm-wire-device.ts';
+} from '../../../../support/yubihsm/yubihsm-wire-connector.ts';
+import { frameOf, WireDevice } from '../../../../support/yubihsm/yubihsm-wire-device.ts';
 
 /** The device's random bytes are its count of commands, so that a replayed reply shows. */
 function counting(): WireConnector {

@@ -7,10 +7,15 @@ import { callPlain } from '../../../../../src/adapters/yubihsm/session/plain-exc
 import { ALGORITHM } from '../../../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { labelOf } from '../../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { commandLimit, DEVICE_ERROR } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
-import { echo } from '../../../../support/yubihsm-commands.ts';
-import { type OnReply, openWireSession, WireConnector } from '../../../../support/yubihsm-wire-connector.ts';
-import { errorFrame, frameOf, WireDevice, type WireDeviceOptions } from '../../../../support/yubihsm-wire-device.ts';
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { echo } from '../../../../support/yubihsm/yubihsm-commands.ts';
+import { type OnReply, openWireSession, WireConnector } from '../../../../support/yubihsm/yubihsm-wire-connector.ts';
+import {
+  errorFrame,
+  frameOf,
+  WireDevice,
+  type WireDeviceOptions,
+} from '../../../../support/yubihsm/yubihsm-wire-device.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const object = { id: 0x150, type: 3 };
 const header = { id: 0x150, label: labelOf('k'), domains: 1, capabilities: 0n, algorithm: ALGORITHM['opaque-data'] };

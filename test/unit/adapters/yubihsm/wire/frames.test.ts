@@ -24,7 +24,7 @@ import {
   SMALL_MESSAGE_BYTES,
 } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 
-import { toHex } from '../../../../support/yubihsm-wire-vectors.ts';
+import { toHex } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 describe('frames', () => {
   test('are type, length in 16 bits, payload', () => {

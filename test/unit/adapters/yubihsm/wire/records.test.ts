@@ -41,7 +41,7 @@ import {
   encodeWrappedObject,
 } from '../../../../../src/adapters/yubihsm/wire/wrapped-object.ts';
 
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const bytes = (length: number, fill: number): Uint8Array => new Uint8Array(length).fill(fill);
 

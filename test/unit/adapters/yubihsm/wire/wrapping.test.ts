@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import { CCM_OVERHEAD_BYTES, openCcm, sealCcm } from '../../../../../src/adapters/yubihsm/wire/wrapped-object.ts';
 
-import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm-wire-vectors.ts';
+import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const other = generateKeyPairSync('rsa', { modulusLength: 2048 });

@@ -7,10 +7,10 @@ import { cloudhsm } from '../../../../../src/adapters/cloudhsm/adapter.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../../src/keys/key-record.ts';
 import type { ClusterIdentity } from '../../../../../src/simulators/cluster/hsm-certificates.ts';
-import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../../support/attestation-fixtures.ts';
-import { administered } from '../../../../support/cluster-administration.ts';
-import { aCluster } from '../../../../support/cluster-fixtures.ts';
-import { makeKey, openSimulated } from '../../../../support/pkcs11-devices.ts';
+import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../../support/cloudhsm/attestation-fixtures.ts';
+import { administered } from '../../../../support/cloudhsm/cluster-administration.ts';
+import { aCluster } from '../../../../support/cloudhsm/cluster-fixtures.ts';
+import { makeKey, openSimulated } from '../../../../support/pkcs11/pkcs11-devices.ts';
 
 let state = '';
 let device: KeyDevice;

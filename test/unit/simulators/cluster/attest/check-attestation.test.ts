@@ -24,7 +24,7 @@ import {
   signedBy,
   stated,
   stubbed,
-} from '../../../../support/attestation-fixtures.ts';
+} from '../../../../support/cloudhsm/attestation-fixtures.ts';
 
 let identity: ClusterIdentity;
 let foreign: ClusterIdentity;

@@ -14,7 +14,7 @@ import {
   importedHandle,
   type LunaFixture,
   PIN,
-} from '../../../../support/luna-client-fixture.ts';
+} from '../../../../support/cloudhsm/luna-client-fixture.ts';
 
 const BANNER =
   'Certificate Management Utility (64-bit) v10.4.0-417. Copyright (c) 2021 SafeNet. All rights reserved.\n';

@@ -1,0 +1,22 @@
+/** Pins the figures of docs/benchmark.md, which a module in front of SoftHSM counts. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { commandCallsCases } from '../../../bench/command-call-cases.ts';
+
+test('each command logs in once to each token, and needs a fixed number of calls for each key', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'keyferry-calls-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  // The claims of other tests would make keyferry read the devices again.
+  const nodeOptions = ['--import', new URL('../../support/cli/other-computer.mjs', import.meta.url).href];
+  const results = await commandCallsCases({ dir, keys: 5, nodeOptions, progress: () => undefined });
+  // On a busy machine, a command can need a single call more or less. A call for each key adds a whole one.
+  expect(Object.fromEntries(results.map(({ name, ratio }) => [name, Math.round(Number(ratio))]))).toEqual({
+    ...{ 'calls-run': 10, 'logins-run': 2 },
+    ...{ 'calls-migrate': 16, 'logins-migrate': 2 },
+    ...{ 'calls-migrate-again': 6, 'logins-migrate-again': 2 },
+    ...{ 'calls-check': 6, 'logins-check': 2 },
+    ...{ 'calls-retire': 20, 'logins-retire': 2 },
+  });
+});

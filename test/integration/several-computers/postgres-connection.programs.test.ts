@@ -1,0 +1,146 @@
+/** How keyferry connects to the database of a journal: like psql, as far as its users can see it. */
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Database } from '../../../src/journal/postgres/database.ts';
+import { passwordFor } from '../../../src/journal/postgres/password.ts';
+import { runCli } from '../../support/cli/cli-in-process.ts';
+import { GUARDED, PostgresServer } from '../../support/hosts/postgres.ts';
+import { errorOf } from '../../support/hosts/shared-fixture.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'keyferry-connection-'));
+const passwords = join(dir, 'passwords');
+let server: PostgresServer;
+beforeAll(async () => {
+  server = await PostgresServer.start();
+});
+afterAll(async () => {
+  await server.close();
+  rmSync(dir, { recursive: true });
+});
+
+const runsIn = (journal: string, env = {}) =>
+  runCli(['runs', '--json', '--journal', journal], { cwd: dir, env: { PGPASSFILE: passwords, ...env } });
+
+/** Asks the database through keyferry's own connection. */
+async function ask(url: string, sql: string): Promise<unknown> {
+  const database = new Database(url);
+  try {
+    return await database.transaction(async (query) => Object.values((await query(sql)).rows[0] ?? {})[0]);
+  } finally {
+    await database.close();
+  }
+}
+
+test('a password comes from the password file, through the network and through a socket', async () => {
+  const { name, query } = await server.createDatabase();
+  await query(`CREATE ROLE "a:b" LOGIN SUPERUSER PASSWORD 'x\\y:z'`);
+  const [tcp, socket] = [
+    `127.0.0.1:${server.port}/${name}`,
+    `/${name}?host=${server.socketFolder}&port=${server.port}`,
+  ];
+  const lines = [
+    '# comment',
+    `other:*:*:*:wrong`,
+    '*:*:*:a\\:b:x\\\\y\\:z',
+    `*:${server.port}:${name}:guarded:${GUARDED.password}`,
+  ];
+  writeFileSync(passwords, lines.join('\r\n'), { mode: 0o600 });
+  for (const url of [
+    `postgres://guarded@${tcp}`,
+    `postgres://${socket}&user=guarded`,
+    `postgres://${socket}&user=a%3Ab`,
+  ])
+    expect(await runsIn(url)).toMatchObject({ code: 0, stderr: '' });
+
+  chmodSync(passwords, 0o644);
+  expect(errorOf(await runsIn(`postgres://guarded@${tcp}`))).toMatchObject({ code: 'file-unsafe' });
+  const missing = errorOf(await runsIn(`postgres://guarded@${tcp}`, { PGPASSFILE: join(dir, 'none') }));
+  expect(missing).toMatchObject({
+    code: 'journal-unreachable',
+    hint: expect.stringContaining(`127.0.0.1:${server.port}:${name}:guarded:`),
+  });
+});
+
+test('a connection is encrypted as soon as the server can do that', async () => {
+  const database = await server.createDatabase();
+  const isEncrypted = () => ask(database.url(), 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()');
+  expect(await isEncrypted()).toBe(false);
+  await server.useTls();
+  expect(await isEncrypted()).toBe(true);
+});
+
+test('an entry is on disk when the database has confirmed it, also if the user has switched that off', async () => {
+  const database = await server.createDatabase();
+  await database.query(`ALTER DATABASE ${database.name} SET synchronous_commit = off`);
+  expect(await ask(database.url(), 'SHOW synchronous_commit')).toBe('on');
+  expect(await ask(database.url(), 'SHOW idle_in_transaction_session_timeout')).toBe('5s');
+});
+
+test('the first message contains only what PgBouncer accepts', async () => {
+  const messages: Buffer[] = [];
+  const bouncer = createServer((socket) =>
+    socket.on('data', (data) => {
+      messages.push(data);
+      // The first message asks for encryption.
+      if (messages.length === 1) socket.write('N');
+      else socket.destroy();
+    }),
+  );
+  await new Promise<void>((resolve) => bouncer.listen(0, '127.0.0.1', resolve));
+  const { port } = bouncer.address() as AddressInfo;
+  await expect(ask(`postgres://me@127.0.0.1:${port}/db`, 'SELECT 1')).rejects.toThrow();
+  bouncer.close();
+  const fields = messages.at(-1)?.subarray(8).toString().split('\0') ?? [];
+  expect(fields.filter((_, index) => index % 2 === 0 && fields[index] !== '').sort()).toEqual([
+    'application_name',
+    'client_encoding',
+    'database',
+    'user',
+  ]);
+});
+
+test('a user who may not create a schema can use one that an administrator has created', async () => {
+  const { name, query } = await server.createDatabase();
+  await query('CREATE ROLE guest LOGIN');
+  const url = `postgres://guest@127.0.0.1:${server.port}/${name}`;
+  const refused = errorOf(await runsIn(url));
+  expect(refused).toMatchObject({
+    code: 'journal-unreachable',
+    hint: expect.stringContaining('CREATE SCHEMA keyferry'),
+  });
+  await query('CREATE SCHEMA keyferry AUTHORIZATION guest');
+  expect(await runsIn(url)).toMatchObject({ code: 0, stderr: '' });
+});
+
+test('a database that cannot store every label, and an address with two hosts, are refused', async () => {
+  const { query } = await server.createDatabase();
+  await query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
+  const latin = errorOf(await runsIn(`postgres://keyferry@127.0.0.1:${server.port}/latin`));
+  expect(latin).toMatchObject({ code: 'journal-unreachable', message: expect.stringContaining('LATIN1') });
+  for (const hosts of ['one,two', 'one:5432,two:5432'])
+    expect(errorOf(await runsIn(`postgres://me@${hosts}/db`))).toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining('several hosts'),
+    });
+});
+
+test('an error of the socket is a lost connection, although its code looks like one of the server', async () => {
+  const database = new Database((await server.createDatabase()).url());
+  const broken = Object.assign(new Error('write EPIPE'), { code: 'EPIPE', syscall: 'write' });
+  await expect(database.transaction(() => Promise.reject(broken))).rejects.toMatchObject({ scope: 'transient' });
+  await expect(database.transaction((query) => query('SELECT nothing'))).rejects.toMatchObject({ scope: 'run' });
+  await database.close();
+});
+
+test('a line for localhost counts for the default socket folder, and for no other', () => {
+  const path = join(dir, 'local-passwords');
+  writeFileSync(path, 'localhost:*:*:anna:secret\n', { mode: 0o600 });
+  vi.stubEnv('PGPASSFILE', path);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const place = { port: 5432, database: 'keys', user: 'anna' };
+  expect(passwordFor({ ...place, host: '/var/run/postgresql' })).toBe('secret');
+  expect(() => passwordFor({ ...place, host: '/srv/sockets' })).toThrow('asks for the password');
+});

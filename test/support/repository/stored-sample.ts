@@ -1,0 +1,71 @@
+/** Opens what an earlier release has stored, on a copy that is deleted after the test. See test/stored/README.md. */
+import { chmod, cp, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect } from 'vitest';
+import { runCli, type Said } from '../cli/cli-in-process.ts';
+import { aFolder } from '../journal/journal-folder.ts';
+
+const SAMPLES = fileURLToPath(new URL('../../stored/samples/', import.meta.url));
+
+interface ListedKey {
+  readonly label: string;
+  readonly id: string;
+  readonly class: string;
+  readonly kcv: string | null;
+  readonly attributes: Readonly<Record<string, boolean>>;
+}
+
+export interface StoredSample {
+  readonly dir: string;
+  /** Runs a command in the folder. It must end with exit code 0, and its output must match. */
+  expect(output: RegExp, ...args: readonly string[]): Promise<void>;
+  run(...args: readonly string[]): Promise<Said>;
+  /** Runs a command with `--json`, and returns its result. It must end with exit code 0. */
+  json(...args: readonly string[]): Promise<Readonly<Record<string, unknown>>>;
+  keys(device: string): Promise<readonly ListedKey[]>;
+  /** The label, class, id and KCV of each key, sorted. A copy has the same as its source. */
+  keyNames(device: string): Promise<readonly string[]>;
+  /** Runs the commands in a folder of the sample. */
+  within(folder: string): StoredSample;
+}
+
+/** The result of a run that has ended without a failure and has left nothing behind. */
+export const done = (migrated: number, skipped = 0) => ({
+  state: 'done',
+  summary: { total: migrated + skipped, migrated, skipped, failed: 0 },
+  leftovers: [],
+});
+
+/** Only inside of a test. `name` is a folder in test/stored/samples. */
+export async function openSample(name: string, env: Readonly<Record<string, string>> = {}): Promise<StoredSample> {
+  const dir = await aFolder();
+  await cp(join(SAMPLES, name), dir, { recursive: true });
+  // git does not store permissions, and keyferry refuses folders that others can write to.
+  for (const entry of await readdir(dir, { recursive: true, withFileTypes: true }))
+    await chmod(join(entry.parentPath, entry.name), entry.isDirectory() ? 0o700 : 0o600);
+  return sampleIn(dir, env);
+}
+
+function sampleIn(dir: string, env: Readonly<Record<string, string>>): StoredSample {
+  const run = (...args: readonly string[]) => runCli(args, { cwd: dir, env });
+  const json: StoredSample['json'] = async (...args) => {
+    const result = await run(...args, '--json');
+    expect(result.code, `${args.join(' ')}\n${result.stderr}${result.stdout}`).toBe(0);
+    return result.json;
+  };
+  const keys = async (device: string) => (await json('keys', device)).keys as readonly ListedKey[];
+  return {
+    dir,
+    run,
+    json,
+    keys,
+    keyNames: async (device) =>
+      (await keys(device)).map((key) => [key.label, key.class, key.id, key.kcv].join('/')).sort(),
+    within: (folder) => sampleIn(join(dir, folder), env),
+    expect: async (output, ...args) => {
+      const { code, stdout, stderr } = await run(...args);
+      expect({ code, output: stdout + stderr }).toEqual({ code: 0, output: expect.stringMatching(output) });
+    },
+  };
+}
