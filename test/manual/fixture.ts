@@ -42,3 +42,12 @@ export const withoutQuotas: Work = (reader) => {
   const quotas = `$&    quotas: ${JSON.stringify(NO_QUOTAS)}\n`;
   reader.write('devices.yaml', devices.replace(/^ {4}adapter: kms\b.*\n/gm, quotas));
 };
+
+/** Writes the evidence with the defaults of the command, and returns what its verification prints. */
+export const signedEvidence = (reader: Reader): Promise<string> =>
+  reader.do(
+    'openssl ecparam -name prime256v1 -genkey -noout -out operator.pem',
+    'openssl pkey -in operator.pem -pubout -out operator.pub',
+    'keyferry evidence',
+    'keyferry evidence verify evidence --key operator.pub',
+  );
