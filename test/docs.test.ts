@@ -244,6 +244,23 @@ describe('the text of the documentation', () => {
     expect(named.filter((name) => !existsSync(join(ROOT, name)))).toEqual([]);
   });
 
+  test('has every page and heading that the code, the help, the playbooks and the examples name', () => {
+    const named = ['src', 'playbooks', 'examples', 'integrations/temporal/src']
+      .flatMap((folder) => readdirSync(join(ROOT, folder), { recursive: true }).map((name) => `${folder}/${name}`))
+      .filter((path) => /\.(ts|js|yaml|md)$/.test(path) && !path.includes('/node_modules/'))
+      .flatMap((path) =>
+        [...read(path).matchAll(/(?<![\w-]\/|[\w-])(docs\/[\w/-]+\.md|SECURITY\.md)(?:#([\w-]+))?/g)].map(
+          ([, page = '', heading]) => ({ path, page, heading }),
+        ),
+      );
+    const broken = named.filter(
+      ({ page, heading }) =>
+        !existsSync(join(ROOT, page)) || (heading !== undefined && !readAnchors(read(page)).has(heading)),
+    );
+    expect(named).not.toEqual([]);
+    expect(broken).toEqual([]);
+  });
+
   test.each(PAGES)('closes every code block: %s', (path) => {
     expect(() => readFences(read(path))).not.toThrow();
   });
