@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { startBrowser } from '../test/support/journal/browser.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-const SIZE = { width: 1000, height: 760, deviceScaleFactor: 1, mobile: false };
+const SIZE = { width: 1000, height: 700, deviceScaleFactor: 1, mobile: false };
 const COMMANDS = [
   'init . --from luna-classic --to cloudhsm',
   'simulator fill classic --count 40 --prefix payments-',
@@ -21,6 +21,7 @@ try {
     execFileSync(process.execPath, [join(ROOT, 'dist/main.js'), ...command.split(' ')], { cwd: folder });
   const page = await browser.open(pathToFileURL(join(folder, 'plan.html')).href);
   await page.send('Emulation.setDeviceMetricsOverride', SIZE);
+  await page.send('Emulation.setScrollbarsHidden', { hidden: true });
   const { data } = await page.send('Page.captureScreenshot', { format: 'png' });
   writeFileSync(join(ROOT, 'docs/plan.png'), Buffer.from(String(data), 'base64'));
 } finally {

@@ -23,6 +23,7 @@ import {
   readShellCommands,
 } from './support/repository/markdown.ts';
 
+const INDEX = 'docs/README.md';
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
@@ -178,9 +179,9 @@ describe('the documentation', () => {
     expect(Object.values(RUN_ELSEWHERE).filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   });
 
-  test('lists every page in the README', () => {
-    const listed = readFileLinks(read('README.md'));
-    const pages = PAGES.filter((page) => page !== 'README.md' && !/\/(adr|actions)\/(?!README)/.test(page));
+  test('lists every page in the index', () => {
+    const listed = [INDEX, 'README.md', ...readFileLinks(read(INDEX)).map((link) => join('docs', link))];
+    const pages = PAGES.filter((page) => !/\/(adr|actions)\/(?!README)/.test(page));
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
   });
 
