@@ -14,6 +14,9 @@ const IN_ONE_PROCESS = [
   'recovery/{retire-keys,retirement-dead-ends,split-wrap-roles}',
   'gate/{explain,what-stays}',
   'playbook-runs',
+  'cli/{bad-input,bad-plan,check-decisions,inventory-files}',
+  '{conformance/kms,integration/migration/contracts,library/faulty-adapter,stored/release-c665038d}',
+  'unit/{adapters/kms/create-key,adapters/yubihsm/actions/{clear-keys,wrapping},plan/{package-names,workbooks}}',
 ].map((names) => `test/${names}.long.test.ts`);
 
 const oneProcess: ViteUserConfig['test'] = {
