@@ -151,7 +151,7 @@ it('a full log stops the run with a reason, and a resume finishes it when there 
   const run = await fixture.keyferry('run', shipped('yubihsm-to-kms'), '--yes');
   expect(lastJson(run).state).toBe('paused');
   expect(errorOf(run).message).toMatch(/audit log is full and force-audit is on \(log-full\)/);
-  expect(errorOf(run).hint).toMatch(/Read the log/);
+  expect(errorOf(run).hint).toMatch(/read-log, and free it with acknowledge-log/);
   fixture.devices(devices);
   const resumed = await fixture.keyferry('resume');
   expect(lastJson(resumed)).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });

@@ -19,3 +19,9 @@ for (const name of new Set(['C_CreateObject', 'C_GenerateKeyPair', lastCall])) {
     return answer;
   };
 }
+
+// The joined program of a host has its own copy of that class. So the single modules run in its place.
+if (process.argv[1]?.endsWith('/joined/host-main.js')) {
+  await import('../../../dist/adapters/pkcs11/host/host-main.js');
+  await new Promise(() => undefined);
+}
