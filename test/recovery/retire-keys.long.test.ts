@@ -111,7 +111,7 @@ prepare:
   );
   await fixture.json('run', 'make.yaml', '--yes');
   expect(await reasonsOf(fixture, STOP_ENCRYPTING, '-i', 'prefix=fixed', '-i', 'without_successor=true')).toEqual([
-    expect.stringMatching(/CKA_MODIFIABLE is false.*; stop all applications that use the key, and destroy it by hand/),
+    expect.stringMatching(/CKA_MODIFIABLE is false.*; keyferry retire takes such a key .* without-switch-off: true/),
   ]);
 });
 
