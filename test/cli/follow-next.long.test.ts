@@ -144,7 +144,7 @@ test('from a YubiHSM to KMS, with an escrow and a key that passes in plaintext',
   newcomer.edit('migration.yaml', '# keys: keys.xlsx', 'keys: keys.csv');
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('plan')).stdout), (screen) => {
-    expect(screen).not.toContain('keyferry retire');
+    expect(nextOf(screen)).not.toContain('retire');
     if (screen.includes('under escrow'))
       newcomer.edit('migration.yaml', '# escrow:', 'inputs: { wrapping_bits: 2048 }\nescrow:');
   });
