@@ -275,8 +275,13 @@ export async function otherStages(
   return stages;
 }
 
-/** Most devices have none, and then need no plan. If the device gives no answer, the plan deals with that. */
+/**
+ * Returns false only if the old device reports that every object belongs to a key. The stage for other objects then
+ * needs no plan.
+ */
 async function mayHaveObjects(work: OpenMigration): Promise<boolean> {
+  // An external adapter need not list other objects, and an absent list would look like an empty one.
+  if (work.from.plugIn !== undefined) return true;
   const objects = await loneObjects(work).catch(operatorError);
   return objects instanceof KeyferryError || objects.length > 0;
 }

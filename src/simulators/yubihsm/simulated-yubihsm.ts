@@ -5,7 +5,7 @@
  * Where Yubico's documentation is silent, these answers are our own choice. A wrong cryptogram, a wrong MAC or a
  * replayed message gets "authentication failed", and ends the session. A wrapped object or an AEAD that cannot be
  * decrypted gets "invalid data". An imported key can be attested. A session can be closed while the audit log is full.
- * Of several errors in one request, a real device may report another one.
+ * If a request has several errors, a real device may report a different one of them than this simulator does.
  */
 import { randomInt } from 'node:crypto';
 import {
