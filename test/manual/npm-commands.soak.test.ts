@@ -22,7 +22,7 @@ test('a package file and a git address install outside the clone, and run the de
   reader.typesInstead.set('/srv/git/keyferry.git', clone);
   for (const [name, commands] of Object.entries({ file: printed.slice(0, 2), git: printed.slice(2) })) {
     await reader.do(`cd ${clone}/..`, `mkdir ${name}`, `cd ${name}`, `cp ${clone}/*.tgz .`);
-    expect(await reader.do(...commands)).toContain('all match their sources');
+    expect(await reader.do(...commands)).toContain('classic can go: none of its 24 objects needs it.');
     reader.write('example.mjs', blockOf('docs/7-automate/library.md', 'ts'));
     const example = await reader.do(
       'npx keyferry init --from pkcs11 --to pkcs11',
