@@ -357,8 +357,14 @@ export class KeyEntry {
     if (view.hasFixedUses !== this.hasFixedUses) this.hasFixedUses = view.hasFixedUses;
     if (view.certificateLabel !== undefined) this.certificateLabel = view.certificateLabel;
     this.lastUses = sharedUses(view.uses);
-    this.uses = sharedUses(view.uses, isRetiring || this.isSwitchedOff ? this.uses : NONE);
+    const mayLackUses = isRetiring || this.#mayHaveBeenOff(at);
+    this.uses = sharedUses(view.uses, mayLackUses ? this.uses : NONE);
     if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
+  }
+
+  /** A run is read together with its rollback, so a use that is restored now may have been off at an earlier time. */
+  #mayHaveBeenOff(at: number): boolean {
+    return this.isSwitchedOff || [this.encryption, this.decryption].some((step) => step !== undefined && step.at > at);
   }
 
   /** Ignores names that are no uses. */

@@ -199,4 +199,12 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['replace target exportable', 'revert home 4', 'finish'],
     left: 2,
   },
+  {
+    name: 'step 1 is rolled back after step 2, which switches on only the key pairs that sign',
+    theme: 'everything',
+    victim: 'aes',
+    start: 8,
+    steps: ['rollback retire-keys-1-stop-encrypting', 'finish'],
+    left: 0,
+  },
 ];

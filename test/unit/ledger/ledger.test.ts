@@ -3,6 +3,7 @@ import { judgeRetirement } from '../../../src/ledger/gate/waiting-time.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../src/plan-model/model.ts';
 import { placesIn } from '../../../src/standing/places.ts';
+import { nextStepOf } from '../../../src/standing/retirement.ts';
 import {
   arrived,
   aStepLine,
@@ -67,6 +68,18 @@ test.each([
   ],
 ])('a key that was %s', async (_, runs, expected) => {
   expect(await placeAfter(runs)).toBe(expected);
+});
+
+test('a key that was seen without uses gets them back with the rollback of its retirement', async () => {
+  const rolledBack = (number: number, fact: 'encryption-off' | 'decryption-off') =>
+    recordedRun(number, fact, [{ ...stored(key, 'rolled-back'), at: 9000 }]);
+  const switchedOff = { ...key, attributes: { ...key.attributes, encrypt: false, decrypt: false } };
+  const seen = recordedRun(5, null, [stored(switchedOff, 'skipped')]);
+  const runs = [replaced, rolledBack(3, 'encryption-off'), rolledBack(4, 'decryption-off'), seen];
+  const entry = (await ledgerAfter(...runs)).find(key);
+  expect(entry?.uses).toEqual(['encrypt', 'decrypt']);
+  expect(entry && nextStepOf(entry)).toBe(1);
+  expect(await placeAfter(runs)).toBe('openData/replaced');
 });
 
 test('a rollback that leaves a copy does not prove it again', async () => {
