@@ -66,6 +66,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly escrow: string | undefined;
   /** The path of the list of keys. */
   readonly keys: string | undefined;
+  /** Set if the list of keys cannot be read. It is the end of a sentence about a key, with the way on. */
+  readonly listProblem: string | undefined;
   /** The path of the folder that gets the CSRs. */
   readonly requests: string;
   /** The path of the folder into which people put the certificates of successors. */

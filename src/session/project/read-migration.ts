@@ -221,6 +221,10 @@ async function choicesOf(
   return {
     ...consentIn(inputs),
     keys,
+    listProblem:
+      list instanceof KeyferryError
+        ? `the list of keys may ask for more, and cannot be read (${reasonIn(list)}); correct the list`
+        : undefined,
     leave,
     requests,
     certificates,

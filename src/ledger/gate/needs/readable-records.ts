@@ -11,7 +11,10 @@ export async function readableRecords(going: Going): Promise<Answer> {
   if (going.what !== 'key') return met(going.stays.readableRecords());
 
   const { locator } = going.old.record;
-  const problem = ledger.migrationsOf(locator.serial).find((each) => each.problem !== undefined)?.problem;
+  // The list of keys says which keys need an escrow copy, and which successor a key must have.
+  const [problem] = ledger
+    .migrationsOf(locator.serial)
+    .flatMap((each) => each.problem ?? each.choices?.listProblem ?? []);
   // A check reports such a run once for the whole device, and a switch-off can be rolled back.
   const [run] = going.question.loss === 'key' ? ledger.unreadable : [];
   const reason = problem ?? (run === undefined ? undefined : unreadableRun(run));
