@@ -120,3 +120,26 @@ test.each([[[]], [['friday.plan']]])('migrate %j moves no key whose escrow copy 
   fixture.describe('inputs: { wrapping_bits: 2048 }');
   expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
 });
+
+test('a list of keys that cannot be read hides no missing escrow copy', async () => {
+  const fixture = await oneKey('pkcs11', 'pkcs11', 'pkcs11');
+  fixture.write('keys.csv', 'label\nkey-0001\n');
+  fixture.describe(`${ESCROW}\nkeys: keys.csv`);
+  await fixture.migrate(0);
+  emptySpare(fixture);
+  expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
+  rmSync(join(fixture.dir, 'keys.csv'));
+  expect(await findings(fixture, 5)).toEqual({ 'unknown-needs': 1 });
+});
+
+test('an AES key from Vault gets no second escrow copy after its new label was corrected', async () => {
+  const devices = simulated('source', 'vault') + simulated('target', 'pkcs11') + simulated('spare', 'pkcs11');
+  const fixture = new MigrationFixture(devices);
+  await fixture.fill('key-', 1);
+  fixture.describe(`${ESCROW}\nkeys: keys.csv`);
+  fixture.write('keys.csv', 'label,new-label\nkey-00001,wrong\n');
+  expect(work(await fixture.migrate(0))).toEqual({ escrow: 1, move: 1 });
+  fixture.write('keys.csv', 'label,new-label\nkey-00001,right\n');
+  expect(work(await fixture.migrate(0))).toEqual({});
+  expect(await fixture.labels('spare')).toEqual(['wrong']);
+});

@@ -1,6 +1,6 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
-import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
+import { type AdapterSpec, type BoundDevice, type DeviceSettings, isKind } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../journal/device-claims.ts';
@@ -150,7 +150,10 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   if (plan === undefined) requireStatements(general, inputs);
   else requirePlannedInputs(plan, inputs);
   const file = await readDevices(options);
-  const isAsking = async () => bind.isAlone === true || needsLedger(general) || (await hasRetiredKeys(options.home));
+  // An AES key in Vault has no fingerprint, so only the ledger can lead to a copy that has got another name.
+  const hasVault = Object.values(file.devices).some((device) => isKind(device, 'vault'));
+  const isAsking = async () =>
+    bind.isAlone === true || hasVault || needsLedger(general) || (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home, options) : new Ledger());
   const earlier =
     plan === undefined
