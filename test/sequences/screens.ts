@@ -39,8 +39,9 @@ export async function followScreens(referee: Referee, operator: Operator, habits
     for (const step of steps) {
       fixture.transcript.push(step);
       if (step.startsWith('keyferry ')) await typePrinted(referee, operator, step);
-      else if (/^(edit|discard) /.test(step)) {
+      else if (/^(edit|discard|switch on) /.test(step)) {
         if (step.startsWith('edit')) editPapers(fixture, step);
+        else if (step.startsWith('switch on')) switchOnInHsm(fixture.path('source'), step.slice('switch on '.length));
         else rmSync(step.slice('discard '.length));
         referee.noteAccident();
       } else await operator.perform(step);
@@ -66,7 +67,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   const { papers } = history;
   const says = (name: KeyName, words: RegExp): boolean =>
     screen.split('\n').some((line) => line.includes(labelOf(name)) && words.test(line));
-  const steps = [...new Set(screen.match(/keyferry (rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/g))];
+  const steps = theme.keys.filter((name) => says(name, FORGOTTEN_USES)).map((name) => `switch on ${labelOf(name)}`);
+  steps.push(...new Set(screen.match(/keyferry (rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/g)));
   if (papers?.manifestForm === 'broken' && screen.includes('files.csv')) steps.push('edit manifest labels');
   for (const name of theme.keys) {
     if (papers?.keys?.has(name) === false) steps.push(`edit keys add ${name}`);
@@ -106,6 +108,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
+const FORGOTTEN_USES = /switch these uses on again with the tools of the device/;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_IN_THE_WAY =
   /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not (?:a CSR|the public key))/g;

@@ -14,6 +14,8 @@ import type { Ledger } from '../../ledger/ledger.ts';
 import { writeRecord } from '../../ledger/records.ts';
 import { consentIn } from '../../ledger/run-facts.ts';
 import {
+  copyingRuns,
+  inheritedLosses,
   returnAdvice,
   rollbacksOf,
   runsBeforeReturn,
@@ -108,7 +110,12 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     return {
       report: {
         ...report,
-        notes: [...report.notes, ...wayBackNotes(checked, ledger), ...forgottenRetirementNotes(checked, ledger)],
+        notes: [
+          ...report.notes,
+          ...wayBackNotes(checked, ledger),
+          ...forgottenRetirementNotes(checked, ledger),
+          ...forgottenUsesNotes(checked, ledger),
+        ],
         lostUses,
       },
       objects: checked.objects,
@@ -172,6 +179,28 @@ function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledg
   if (labels.length === 0) return [];
   return [
     `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. Use the state directory of the migration. If it is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt the successors.`,
+  ];
+}
+
+/** A key that was copied after an unrecorded switch-off has passed its lack of a use on to the copy. */
+function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const serials = head.others.map(({ serial }) => serial);
+  const labels: string[] = [];
+  const [uses, runs] = [new Set<string>(), new Set<string>()];
+  for (const object of objects) {
+    if (!('key' in object) || isCleared(object.result)) continue;
+    const entry = ledger.find(object.key);
+    if (entry === undefined || entry.isSwitchedOff) continue;
+    const lost = inheritedLosses(entry, object.key, object.result.lost ?? []);
+    const moves = copyingRuns(entry, serials);
+    if (lost.length === 0 || moves.length === 0) continue;
+    labels.push(shownName(object.key));
+    for (const use of lost) uses.add(use);
+    for (const run of moves) runs.add(run);
+  }
+  if (labels.length === 0) return [];
+  return [
+    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.`,
   ];
 }
 
