@@ -1,7 +1,7 @@
 /** Describes the objects that no key takes along, and their content, as steps pass them from one device to another. */
 import { constants, createCipheriv, createHash, publicEncrypt, randomBytes } from 'node:crypto';
 import { type Fingerprint, fingerprintOf } from './fingerprint.ts';
-import { type KeyRecord, type Locator, labelText, type ObjectClass } from './key-record.ts';
+import { type KeyRecord, type Locator, labelText, type ObjectClass, shownLabel } from './key-record.ts';
 import { pemFromSpki } from './public-key.ts';
 import type { Traits } from './traits.ts';
 
@@ -20,6 +20,12 @@ export interface ObjectName extends Pick<Locator, 'id' | 'label'> {
 
 export const objectInWords = ({ class: objectClass, label }: ObjectName): string =>
   `${OBJECT_NOUNS[objectClass]} "${labelText(label) ?? label}"`;
+
+/** The label of an object as screens show it. An object without a label goes by its `name`. */
+export function shownObject({ label, name }: { readonly label: string; readonly name: string }): string {
+  const text = labelText(label);
+  return shownLabel({ label: text ?? label, labelIsHex: text === undefined }) || name;
+}
 
 /** The DER of a certificate, the SPKI of a public key, or the value of a data object, which may be a secret. */
 export interface ObjectContent {

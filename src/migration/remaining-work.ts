@@ -7,6 +7,7 @@ import { canCopyObjects } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName, shownName } from '../keys/key-record.ts';
+import { shownObject } from '../keys/other-object.ts';
 import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { NO_CERTIFICATE } from '../plan/stage-files.ts';
@@ -86,7 +87,7 @@ export class RemainingWork {
     if (list === undefined || unlisted.length === 0) return [];
     const objects = unlisted.slice(0, NAMED_OBJECTS).map((object) => {
       const name = nameOfObject(object);
-      return { name, label: 'key' in object ? shownName(object.key) : object.other.name, hasArrived: false };
+      return { name, label: 'key' in object ? shownName(object.key) : shownObject(object.other), hasArrived: false };
     });
     return [newTask('unlisted', { count: unlisted.length, objects })];
   }

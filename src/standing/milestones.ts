@@ -1,10 +1,11 @@
 /** Counts how far the objects of a migration have come, and collects what the operator has stated about them. */
 import { shownName } from '../keys/key-record.ts';
-import { isOff, type KeyEntry } from '../ledger/entry.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Places } from './places.ts';
+import { stepsInForce } from './retirement.ts';
 
 /** The number of objects that have reached each milestone. An object also counts for those that it has passed. */
 export type Milestones = Readonly<
@@ -28,8 +29,8 @@ export function milestonesOf(places: Places, ledger: Ledger): Milestones {
   return {
     arrived: arrived.length + copied,
     finished: finished.length + copied,
-    decryptOnly: countOf((entry) => wasOff(entry) || entry.isSwitchedOff),
-    switchedOff: countOf((entry) => wasOff(entry) || isOff(entry.decryption)),
+    decryptOnly: countOf((entry) => wasOff(entry) || stepsInForce(entry) > 0),
+    switchedOff: countOf((entry) => wasOff(entry) || stepsInForce(entry) === 2),
     statedUnused: countOf(({ isStatedUnused }) => isStatedUnused),
     destroyed: countOf(isDestroyed),
   };

@@ -51,7 +51,7 @@ export function needsOf(object: OpenObject, context: Context): readonly Need[] {
   const foreseen = [
     ...needsBeforeArrival(object, context),
     ...fileNeeds(object, files),
-    ...statementNeeds(object, files, context),
+    ...(isLeftBehind(object) ? [] : statementNeeds(object, files, context)),
   ];
   // After an attempt, the plans of the stages say which of these needs are due.
   const others = foreseen
@@ -59,6 +59,9 @@ export function needsOf(object: OpenObject, context: Context): readonly Need[] {
     .map((need) => (context.attempt === undefined ? need : { ...need, isDue: false }));
   return due === null ? others : [{ kind: due, isDue: true }, ...others];
 }
+
+const isLeftBehind = ({ key, objection }: OpenObject): boolean =>
+  objection === null && key?.entry?.decision !== undefined;
 
 /** Returns null if the object waits for its files. */
 function dueTask(object: OpenObject, files: Files, context: Context): TaskKind | null {

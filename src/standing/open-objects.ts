@@ -4,6 +4,7 @@
  */
 import type { Versioned } from '../keys/key-name.ts';
 import { type Locator, shownName } from '../keys/key-record.ts';
+import { shownObject } from '../keys/other-object.ts';
 import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../ledger/entry.ts';
 import type { Finding } from '../ledger/gate/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -42,7 +43,7 @@ export const nameOfObject = (object: ListedObject): TaskObject['name'] =>
   'key' in object ? namedKey(object.key) : { ...object.other, class: object.other.kind };
 
 function otherObject(other: ObjectEntry['object'], objection: Objection): OpenObject {
-  return { name: nameOfObject({ other }), label: other.name, hasArrived: false, objection };
+  return { name: nameOfObject({ other }), label: shownObject(other), hasArrived: false, objection };
 }
 
 /** For an object that a check has just found to be needed. */
@@ -71,8 +72,10 @@ export function* recordedObjects(
 ): Iterable<OpenObject> {
   if (migration.old === undefined) return;
   const { serial } = migration.old.device;
-  for (const key of places.keys)
+  for (const key of places.keys) {
     if (isUndecided(key, serial) && !isSettled(key, ledger, migration)) yield recordedKey(key, ledger);
+    else if (isLeftWithResults(key.entry, ledger, migration)) yield { ...recordedKey(key, ledger), objection: null };
+  }
   for (const { entry, place } of places.objects)
     if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);
   for (const locator of seenKeys)
@@ -85,8 +88,13 @@ export function settledKeys(ledger: Ledger, places: Places, migration: FollowedM
   const serial = migration.old?.device.serial;
   return places.keys
     .filter((key) => isUndecided(key, serial) && isSettled(key, ledger, migration) && isChosen(key.entry, migration))
-    .map(({ entry }) => entry);
+    .map(({ entry }) => entry)
+    .filter((entry) => !isDeleted(entry, ledger));
 }
+
+/** True if the last check has not found the key on the old device any more. */
+const isDeleted = ({ locator, seenAt }: KeyEntry, { checks }: Ledger): boolean =>
+  seenAt < (checks.get(locator.serial)?.at ?? Number.NEGATIVE_INFINITY);
 
 /** False if the key is left behind, or if the list of keys does not name it. `retire` never takes such a key. */
 export const isChosen = (entry: KeyEntry, { choices }: FollowedMigration): boolean =>
@@ -95,12 +103,21 @@ export const isChosen = (entry: KeyEntry, { choices }: FollowedMigration): boole
 const isUndecided = ({ entry }: PlacedKey, serial: string | undefined): boolean =>
   entry.locator.serial === serial && entry.destroyed === undefined && entry.decision === undefined;
 
+/** The results of a re-encryption wait for their cut-over, even if their old key stays behind. */
+const isLeftWithResults = (entry: KeyEntry, ledger: Ledger, { old, choices }: FollowedMigration): boolean =>
+  entry.decision !== undefined &&
+  entry.locator.serial === old?.device.serial &&
+  choices.waveOf(namedKey(entry)) !== undefined &&
+  ledger.filesOf(entry).some(({ place }) => place === 'ready');
+
 const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
 
 function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
   // A key that an application still uses needs only a step of its retirement again.
   const isObjected = entry.objection !== undefined && entry.objection.finding !== 'in-use';
-  if (arrival === null || !FINISHED.includes(place) || isObjected) return false;
+  // A run fails for a key that somebody has deleted, and no later check can clear that key.
+  const isFinished = FINISHED.includes(place) || (place === 'needsAttention' && isDeleted(entry, ledger));
+  if (arrival === null || !isFinished || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
   const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;

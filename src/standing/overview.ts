@@ -3,8 +3,7 @@
  * command comes next. All screens and pages take these facts from here, so that they agree.
  */
 import { count, dayOf, keys, time } from '../encoding/quantities.ts';
-import { isOff } from '../ledger/entry.ts';
-import { retirementOf, startOfWaiting, WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
@@ -14,7 +13,7 @@ import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './
 import { nextOfPlaybooks } from './next-command.ts';
 import { isChosen } from './open-objects.ts';
 import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
-import { endOfWaitingTime } from './retirement.ts';
+import { endOfWaitingTime, stepsInForce } from './retirement.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
 
@@ -44,7 +43,7 @@ export function placeWords({ place, entry }: PlacedKey): string {
   if (place !== 'retired') return PLACES[place].name;
   const [stopped, switchedOff, stated] = RETIRED_WORDS;
   if (entry.isStatedUnused) return stated;
-  return isOff(entry.decryption) ? switchedOff : stopped;
+  return stepsInForce(entry) === 2 ? switchedOff : stopped;
 }
 
 export interface Overview {
@@ -129,9 +128,9 @@ function keySentences(
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
   const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
-  const halfRetired = existing.filter((entry) => isOff(entry.encryption) && startOfWaiting(entry) === undefined).length;
+  const halfRetired = existing.filter((entry) => stepsInForce(entry) === 1 && !entry.isStatedUnused).length;
   const stated = existing.filter(({ isStatedUnused }) => isStatedUnused).length;
-  const unused = existing.filter((entry) => retirementOf(entry) !== undefined);
+  const unused = existing.filter((entry) => stepsInForce(entry) === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
   const waiting = (whose: string): string =>

@@ -8,6 +8,7 @@ import type { KeyEntry, ObjectEntry, Outcome } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';
+import { stepsInForce } from './retirement.ts';
 
 export type Place =
   | 'moved'
@@ -134,7 +135,7 @@ function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger)
   if (arrival !== null && isFaulty(entry)) return 'needsAttention';
   if (arrival === 'moved' && lacksFormatStatement(entry, ledger)) return 'otherFormat';
   if (ledger.awaitsTrust(entry)) return 'openTrust';
-  if (entry.isSwitchedOff || entry.isStatedUnused) return 'retired';
+  if (stepsInForce(entry) > 0 || entry.isStatedUnused) return 'retired';
   if (arrival !== null) return arrival;
   const packings = entry.packings.filter(({ state }) => state === 'holds');
   const isBackup = ({ locator }: (typeof packings)[number]): boolean =>

@@ -25,6 +25,17 @@ export function nextStepOfSeen(
   return uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
 }
 
+/**
+ * Returns the number of steps whose switch-off still holds. A key can get its uses back without a rollback, for example
+ * when its device is restored from a backup.
+ */
+export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
+  if (!entry.isSwitchedOff) return 0;
+  const uses = usesNow(entry);
+  if (encrypts(uses)) return 0;
+  return uses.length === 0 && retirementOf(entry) !== undefined ? 2 : 1;
+}
+
 const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
 
 /** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
@@ -44,7 +55,8 @@ function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): 
 export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefined): number | undefined {
   let since: number | undefined;
   for (const key of keys) {
-    const at = key.destroyed === undefined ? startOfWaiting(key)?.at : undefined;
+    const isWaiting = key.destroyed === undefined && (key.isStatedUnused || stepsInForce(key) === 2);
+    const at = isWaiting ? startOfWaiting(key)?.at : undefined;
     if (at !== undefined) since = Math.max(since ?? at, at);
   }
   return since === undefined || days === undefined ? undefined : since + days * DAY_MS;

@@ -207,4 +207,44 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['rollback retire-keys-1-stop-encrypting', 'finish'],
     left: 0,
   },
+  {
+    name: 'a copy is lost, and the state directory knows step 1, but not step 2',
+    theme: 'files',
+    victim: 'aes',
+    start: 6,
+    steps: ['revert home 3', 'replace target', 'finish'],
+    left: 2,
+  },
+];
+
+/** At the end of these sequences, the screens have contradicted each other, or have led in a circle. */
+export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] = [
+  {
+    name: 'a backup has given the old keys their uses back',
+    theme: 'files',
+    victim: 'aes',
+    start: 3,
+    steps: ['retire 1', 'retire 2', 'revert source 2', 'check'],
+  },
+  {
+    name: 'an old key is deleted by hand before step 3',
+    theme: 'escrow',
+    victim: 'ec',
+    start: 6,
+    steps: ['delete source', 'retire 3', 'check', 'retire 3', 'retire 3', 'check'],
+  },
+  {
+    name: 'a data object has changed since its decision',
+    theme: 'lists',
+    victim: 'aes',
+    start: 6,
+    steps: ['change secret', 'check'],
+  },
+  {
+    name: 'a key is left behind while its files wait for their cut-over',
+    theme: 'files',
+    victim: 'fixed-aes',
+    start: 2,
+    steps: ['edit leave add fixed-aes', 'check'],
+  },
 ];

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { everyNth } from '../support/runner/sizes.ts';
 import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
-import { PINNED_SEQUENCES } from './pinned-sequences.ts';
+import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
 import { Player } from './player.ts';
 import { destroying, requireNoFailure, search } from './search.ts';
 import { THEMES } from './themes.ts';
@@ -17,6 +17,10 @@ afterAll(() => player.remove());
 describe('sequences of commands and accidents', () => {
   it.each(everyNth(4, PINNED_SEQUENCES))('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
     expect((await player.play(sequence)).left).toBe(left);
+  });
+
+  it.each(CONTRADICTIONS)('gives one answer on all screens when $name', async ({ name: _name, ...sequence }) => {
+    await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
   });
 
   it('names no end of the waiting time for a key that is needed again', async () => {

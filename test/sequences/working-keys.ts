@@ -37,7 +37,8 @@ export function whyStillWorking({ papers, unusedStatements, now }: History, { ma
   return standing.some(({ at }) => now - at >= WAITING_MS) ? null : 'its waiting time is not over';
 }
 
-const CALLED_OFF = /(?<!cannot be )switched off/;
+/** "another key, or is switched off" gives the possible causes for a key on the new device. */
+const CALLED_OFF = /(?<!cannot be |another key, or is )switched off/;
 /** The end of a line, of a sentence, of a string in JSON, or of an element in HTML. */
 const END_OF_SENTENCE = /\n|\. |"[,}\]]|<\//;
 

@@ -4,6 +4,7 @@ import { count, keys } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { usersIn } from '../../keys/allowed-losses.ts';
 import { labelText, shownLabel, shownName } from '../../keys/key-record.ts';
+import { shownObject } from '../../keys/other-object.ts';
 import type { Decision } from '../../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../ledger/gate/findings.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -196,21 +197,12 @@ export function checkRow(object: ListedObject & { readonly result: CheckResult }
     mayGo: isCleared(object.result),
     ...(isChanged && { changed: isChanged }),
   };
-  const { label, id } = 'key' in object ? object.key.locator : object.other;
+  if ('other' in object) {
+    const { id, kind } = object.other;
+    return { label: shownObject(object.other), id: kind === 'data' ? '' : id, kind, ...verdict };
+  }
+  const { label, id } = object.key.locator;
   const text = labelText(label);
   const shown = shownLabel({ label: text ?? label, labelIsHex: text === undefined });
-  if ('key' in object)
-    return {
-      label: shown,
-      ...(shown === '' && { name: shownName(object.key) }),
-      id,
-      kind: object.key.kind,
-      ...verdict,
-    };
-  return {
-    label: shown || object.other.name,
-    id: object.other.kind === 'data' ? '' : id,
-    kind: object.other.kind,
-    ...verdict,
-  };
+  return { label: shown, ...(shown === '' && { name: shownName(object.key) }), id, kind: object.key.kind, ...verdict };
 }

@@ -42,6 +42,8 @@ const COUNTED = ['certificates', 'data', 'trust', 'escrow-device'];
 /** A key with a copy may go, although the work on its files or the statements for its retirement are still to do. */
 const ALSO_FOR_COPIES = ['move', 'plaintext', 'file-cut-over', 'last-statement', 'working-keys', 'unused'];
 
+const UNCOMPARED = /is on \S+ already, and the two cannot be compared/;
+
 /**
  * Leaves the fixture after the next step. A check or a plan that refuses to work promises nothing. The step is not
  * tried directly after a kill, because a restored referee does not know which keys the killed command has generated.
@@ -92,7 +94,9 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     const due = openWork.filter(({ what, isDue }) => isDue && COUNTED.includes(what));
     // Only a plan reads the listed files, so only it sees that somebody has overwritten one.
     const hasFileInTheWay = plan.stages?.some(({ noun, summary }) => noun === 'file' && summary.block > 0);
-    if (!hasFileInTheWay || next?.startsWith('migrate'))
+    // A check accepts equal KCVs for a key that is switched off, and a plan does not.
+    const hasOnlyKcv = plan.stages?.some(({ blocked }) => blocked.some(({ reason }) => UNCOMPARED.test(reason)));
+    if (!(hasFileInTheWay || hasOnlyKcv) || next?.startsWith('migrate'))
       compare('The next step of migrate --dry-run', plain(plan.next), next);
     compare('The next step of the library', plain(library.next), plain(plan.next));
     compare('The open work of the library', counts(library.openWork), counts(plan.openWork));
