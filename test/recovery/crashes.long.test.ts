@@ -30,6 +30,7 @@ import {
   RUNS_ON_YUBIHSM,
 } from '../support/playbooks/playbook-runs.ts';
 import { everyNth, sized } from '../support/runner/sizes.ts';
+import { withUniqueKeys } from '../support/runner/unique-keys.ts';
 
 /**
  * With one key at a time, each entry of the journal has a commit of its own, and no file changes while the folder is
@@ -63,7 +64,9 @@ const RUNS = Object.entries({
 describe.each(RUNS)('%s', (_name, playbook, { prepare, args = [], secrets = [] }) => {
   it('ends with the same result as without a kill, at whatever write it is killed', async () => {
     const fixture = new PlaybookFixture();
-    const found = await prepare(fixture);
+    // The stored RSA keys repeat after many resumes, and a successor must never equal its old key.
+    const preparing = async () => await prepare(fixture);
+    const found = await (playbook === 'replace-signing-keys.yaml' ? withUniqueKeys(preparing) : preparing());
     const given = Array.isArray(found) ? found : args;
     const known = await printsIn(fixture);
     const run = () => fixture.finish(['run', playbook, ...ONE_BY_ONE, ...given, ...secrets], secrets);

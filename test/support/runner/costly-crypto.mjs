@@ -32,7 +32,8 @@ const command = new URL(import.meta.url).searchParams.get('command');
 
 /** Returns the number of the key that the process gets next, or null if it needs a key that nobody has. */
 function numberOf(count, isText) {
-  const { command } = crypto[REPLACED];
+  const { command, isUnique } = crypto[REPLACED];
+  if (isUnique) return null;
   if (command === null) return (isText ? KEYS_OF_PROCESS : 0) + (count % KEYS_OF_PROCESS);
   return count < KEYS_OF_PROCESS ? ((Number(command) % COMMANDS) + 2) * KEYS_OF_PROCESS + count : null;
 }
