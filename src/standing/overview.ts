@@ -81,7 +81,8 @@ export function overviewOf(runs: KnownRuns): Overview {
   const concerns = concernsOf(runs, places, standing);
   const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
   const isKept = ({ entry }: PlacedKey): boolean =>
-    entry.locator.serial === migration?.old?.device.serial && !isChosen(entry, migration);
+    entry.locator.serial === migration?.old?.device.serial &&
+    (!isChosen(entry, migration) || (entry.isStatedUnused && !migration.choices.isWithoutSwitchOff));
   const waitingTimeEnds = endOfWaitingTime(
     places.keys.flatMap((key) => (key.place === 'needsAttention' || isKept(key) ? [] : key.entry)),
     days,
