@@ -168,5 +168,5 @@ soakTest('the package files of the release install together, outside the clone',
     cpSync(join(release, name), join(site, name));
   const installing = commandsOf('docs/7-automate/fleet.md').find(({ command }) => command.startsWith('npm install'));
   const screen = run(site, `${installing?.command} && npx keyferry demo --yes && npx keyferry-fleet --help`);
-  expect(screen).toMatch(/all match their sources.*worker/s);
+  expect(screen).toMatch(/classic can go: none of its 24 objects needs it.*worker/s);
 });
