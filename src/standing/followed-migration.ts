@@ -57,12 +57,15 @@ function namedMigrations({ migrations }: Ledger, { name, file }: MigrationName):
   return migrations.filter((each) => resolve(each.file) === resolve(file));
 }
 
+const lastReadOf = ({ listed, counted }: ReadDevice): number => Math.max(listed?.at ?? 0, counted?.at ?? 0);
+
 export function follow(ledger: Ledger, current: CurrentMigration & { readonly choices: Choices }): FollowedMigration {
   const { name, file, choices, manifest, deks } = current;
   const from = current.from ?? '';
-  const old = ledger.oldDevices.findLast(({ device }) =>
-    ledger.migrationsOf(device.serial).some((each) => each.from === from),
-  );
+  // The name may have stood for another device earlier, for example before a mistake in the devices file was corrected.
+  const old = ledger.oldDevices
+    .toSorted((one, other) => lastReadOf(one) - lastReadOf(other))
+    .findLast(({ device }) => ledger.migrationsOf(device.serial).some((each) => each.from === from));
   const seen = [...(ledger.checks.get(old?.device.serial ?? '')?.others ?? []), ...(old?.by.devices ?? [])];
   const isChosen = (key: Locator): boolean => choices.whyLeft(key) === null && choices.whyUnlisted(key) === null;
   return {

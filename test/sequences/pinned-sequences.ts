@@ -247,4 +247,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 2,
     steps: ['edit leave add fixed-aes', 'check'],
   },
+  {
+    name: 'the first check has read another device under the name of the old one',
+    theme: 'from-vault',
+    victim: 'aes',
+    start: 0,
+    steps: ['check', 'revert source 2', 'migrate', 'check'],
+  },
 ];
