@@ -70,7 +70,7 @@ class Operator {
     const text = [...reasons, ...waitingFor.map((wait) => wait.text)].join('\n');
     for (const [, name = '', values = ''] of text.matchAll(/\b(allow_lost|allow_weak)(?:=|: ")([\w,-]*\w)/g))
       this.inputs[name] = [...new Set([...(this.inputs[name]?.split(',') ?? []), ...values.split(',')])].sort().join();
-    if (/set the subject|-i subject=/.test(text)) this.inputs.subject = 'CN={label}';
+    if (/needs a subject/.test(text)) this.inputs.subject = 'CN={label}';
     return JSON.stringify(this.inputs) !== before;
   }
 
