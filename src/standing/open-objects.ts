@@ -92,7 +92,7 @@ export function settledKeys(ledger: Ledger, places: Places, migration: FollowedM
     .filter((entry) => !isDeleted(entry, ledger));
 }
 
-/** True if the last check has not found the key on the old device any more. */
+/** True if the last check has not seen the key. This only chooses the next command, and lets no key go. */
 const isDeleted = ({ locator, seenAt }: KeyEntry, { checks }: Ledger): boolean =>
   seenAt < (checks.get(locator.serial)?.at ?? Number.NEGATIVE_INFINITY);
 

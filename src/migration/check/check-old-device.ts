@@ -182,7 +182,7 @@ function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledg
   ];
 }
 
-/** A key that was copied after an unrecorded switch-off has passed its lack of a use on to the copy. */
+/** If a use was switched off before the move, the copy lacks it too. No recorded run can switch it on again. */
 function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const serials = head.others.map(({ serial }) => serial);
   const labels: string[] = [];

@@ -223,7 +223,7 @@ async function choicesOf(
     keys,
     listProblem:
       list instanceof KeyferryError
-        ? `the list of keys may ask for more, and cannot be read (${reasonIn(list)}); correct the list`
+        ? `keyferry cannot tell what it needs until you have corrected the list of keys: ${reasonIn(list)}`
         : undefined,
     leave,
     requests,
