@@ -195,10 +195,10 @@ function readClaim(lock: string, hasFolderLock: boolean, now: number): ReadClaim
   const stats = lstatSync(lock, { throwIfNoEntry: false });
   // Other accounts can put anything here. A named pipe would stop this process.
   if (!stats?.isFile()) return null;
-  // The process of another account was killed before its claim was complete.
-  if (stats.uid !== process.getuid?.() && (stats.mode & READABLE_BY_ALL) === 0) return null;
   const known = unlocked.get(lock);
   if (known?.modifiedAt === stats.mtimeMs && now - stats.mtimeMs <= REMEMBERED_MS) return known;
+  // A process makes both files readable before it starts its work. It was killed before that, or is still writing them.
+  if ([lock, contentOf(lock)].some(isPrivateToOtherAccount)) return null;
   const isHeld = !hasFolderLock || isLocked(lock);
   let content: Buffer;
   try {
@@ -222,6 +222,11 @@ function readClaim(lock: string, hasFolderLock: boolean, now: number): ReadClaim
   };
   if (!isHeld && !read.isForgotten) unlocked.set(lock, read);
   return read;
+}
+
+function isPrivateToOtherAccount(path: string): boolean {
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  return stats !== undefined && stats.uid !== process.getuid?.() && (stats.mode & READABLE_BY_ALL) === 0;
 }
 
 const SALT_BYTES = 16;

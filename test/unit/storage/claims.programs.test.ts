@@ -84,6 +84,21 @@ describe.each(ACCOUNTS)('a claim of the account %i', (account) => {
   });
 });
 
+test.each(['db', 'claim'])(
+  'a process that is killed before others can read its .%s file does not keep them from claiming',
+  async (ending) => {
+    const killed = start(0, 'key one');
+    await killed.line(1);
+    killed.signal('SIGKILL');
+    await killed.ended();
+    const [file = ''] = readdirSync(folder.path).filter(
+      (name) => name.startsWith(`keyferry-${killed.pid}-`) && name.endsWith(ending),
+    );
+    chmodSync(join(folder.path, file), 0o600);
+    for (const next of ACCOUNTS) expect(await start(next, `key of ${next}`).line(1)).toBe('claimed');
+  },
+);
+
 test('leaves no files of its own after its release', async () => {
   const held = await take(['key one']);
   if ('release' in held) held.release();
