@@ -7,8 +7,10 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
-import { dayOf } from '../encoding/quantities.ts';
+import { dayOf, quantity } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
+import { firstNames } from '../encoding/wording.ts';
+import { shownName } from '../keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
@@ -73,6 +75,8 @@ interface Situation {
   readonly waves: OpenWork['waves'];
   /** The keys that have a copy or a finished successor, and still exist. */
   readonly settled: readonly KeyEntry[];
+  /** Such keys that the last check has not seen. With the same login, `retire` would not find them either. */
+  readonly unseen: readonly KeyEntry[];
 }
 
 export function nextOfMigration(situation: Situation, progress: Progress): NextCommand {
@@ -82,10 +86,15 @@ export function nextOfMigration(situation: Situation, progress: Progress): NextC
     chosenStep(progress) ??
     unfinishedStep(situation, progress) ??
     migration(situation, progress) ??
-    retirement(situation) ??
-    lastCheck(situation) ??
-    evidence(situation)
+    withUnseenKeys(retirement(situation) ?? lastCheck(situation) ?? evidence(situation), situation)
   );
+}
+
+function withUnseenKeys(next: NextCommand, { unseen, migration: { from } }: Situation): NextCommand {
+  if (unseen.length === 0 || !canRetireKeys(from)) return next;
+  const keys = `${quantity(unseen.length, 'old key')} (${firstNames(unseen.map(shownName), 3)})`;
+  const warning = `The last check has not seen ${keys} that keyferry has not destroyed. If such a key belongs to another login, run keyferry check with that login, and retire the key from there.`;
+  return { ...next, before: [warning, ...next.before] };
 }
 
 function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {

@@ -88,12 +88,14 @@ export function settledKeys(ledger: Ledger, places: Places, migration: FollowedM
   const serial = migration.old?.device.serial;
   return places.keys
     .filter((key) => isUndecided(key, serial) && isSettled(key, ledger, migration) && isChosen(key.entry, migration))
-    .map(({ entry }) => entry)
-    .filter((entry) => !isDeleted(entry, ledger));
+    .map(({ entry }) => entry);
 }
 
-/** True if the last check has not seen the key. This only chooses the next command, and lets no key go. */
-const isDeleted = ({ locator, seenAt }: KeyEntry, { checks }: Ledger): boolean =>
+/**
+ * True if the last check has not seen the key, because somebody has deleted it or because only another login sees it.
+ * This only chooses the next command, and lets no key go.
+ */
+export const isUnseen = ({ locator, seenAt }: KeyEntry, { checks }: Ledger): boolean =>
   seenAt < (checks.get(locator.serial)?.at ?? Number.NEGATIVE_INFINITY);
 
 /** False if the key is left behind, or if the list of keys does not name it. `retire` never takes such a key. */
@@ -116,7 +118,7 @@ function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migrati
   // A key that an application still uses needs only a step of its retirement again.
   const isObjected = entry.objection !== undefined && entry.objection.finding !== 'in-use';
   // A run fails for a key that somebody has deleted, and no later check can clear that key.
-  const isFinished = FINISHED.includes(place) || (place === 'needsAttention' && isDeleted(entry, ledger));
+  const isFinished = FINISHED.includes(place) || (place === 'needsAttention' && isUnseen(entry, ledger));
   if (arrival === null || !isFinished || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;

@@ -13,7 +13,7 @@ import { namedKey } from '../plan-model/key-list.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
-import { recordedObjects, settledKeys } from './open-objects.ts';
+import { isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
@@ -39,8 +39,10 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const { places = placesIn(ledger), keys, namesAll } = options;
   const limit = namesAll ? Number.POSITIVE_INFINITY : NAMED_OBJECTS;
   const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), { ledger, migration }, limit);
-  const settled = settledKeys(ledger, places, migration);
-  const next = nextOfMigration({ known, migration, waves, settled }, options);
+  const toRetire = settledKeys(ledger, places, migration);
+  const settled = toRetire.filter((key) => !isUnseen(key, ledger));
+  const unseen = toRetire.filter((key) => isUnseen(key, ledger));
+  const next = nextOfMigration({ known, migration, waves, settled, unseen }, options);
   const { choices } = migration;
   const lacksStatement = (key: KeyEntry): boolean =>
     (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;

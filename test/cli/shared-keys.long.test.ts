@@ -1,3 +1,5 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
@@ -37,4 +39,22 @@ test('a user that the new cluster lacks keeps the old keys until somebody consen
   await fixture.keyferry('retire', '--yes', '--step', '1');
   expect(await fixture.labels('source', 'key.label.startsWith("shared-") && key.encrypt')).toHaveLength(2);
   expect(await fixture.json(0, 'check', '-i', 'allow_lost=user:App')).toMatchObject({ canGo: true });
+});
+
+test('a check with another crypto user does not hide that the keys of the owner are still to be retired', async () => {
+  const fixture = new MigrationFixture(cluster('source', 'owner, app') + cluster('target', 'owner'));
+  const logIn = (user: string): void => {
+    const file = join(fixture.dir, 'devices.yaml');
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/ user: \w+/, ` user: ${user}`));
+  };
+  await fixture.fill('own-', 2);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  await fixture.migrate(0);
+  logIn('app');
+  for (const command of ['check', 'overview'])
+    expect((await fixture.keyferry(command)).stdout).toMatch(/not seen 2 old keys \(own-0001, own-0002\).* that login/);
+  logIn('owner');
+  const { stdout } = await fixture.keyferry('check');
+  expect(stdout).toContain('Next: keyferry retire --step 1');
+  expect(stdout).not.toContain('not seen');
 });
