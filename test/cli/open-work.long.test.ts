@@ -127,7 +127,7 @@ test('a key in KMS without an escrow has moved, and the overview names the expir
   expect(await fixture.json(0, 'overview')).toMatchObject({ attention: [] });
   const end = dayIn(60);
   const overviewIn = async (days: number): Promise<string> => {
-    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * DAY_MS });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * DAY_MS, shouldAdvanceTime: true });
     return await screenOf(fixture, 'overview').finally(() => vi.useRealTimers());
   };
   expect(await overviewIn(40)).toContain(`on target expires on ${end}`);

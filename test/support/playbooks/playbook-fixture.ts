@@ -481,7 +481,8 @@ export const RETIREMENT = ['retire-keys-1-stop-encrypting.yaml', 'retire-keys-2-
 
 /** Carries out commands as if it were so many days later. */
 export async function atDay<Result>(days: number, commands: () => Promise<Result>): Promise<Result> {
-  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * DAY_MS });
+  // The id of a run is mostly its time. With a clock that stands still, ids lose their order and can even be equal.
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * DAY_MS, shouldAdvanceTime: true });
   try {
     return await commands();
   } finally {
