@@ -32,6 +32,9 @@ test('the page leads a migration to its end, and each step of the retirement wai
     expect(await workflow.query('standing')).toEqual(before);
   };
 
+  // The move and the first steps happen 30 days ago, so that a real timer of the server ends the waiting time. The
+  // clock only goes forward, because keys that work after their switch-off count as restored from a backup.
+  payments.setClock(-30 * DAY_MS);
   const worker = fleet.startWorker(/^keyferry-fleet worker (.*)/m.exec(textsOf('sh').join('\n'))?.[1] ?? '');
   await typeNext();
   await fleet.reach(payments, 'ready for step 1');
@@ -43,8 +46,6 @@ test('the page leads a migration to its end, and each step of the retirement wai
   await expectIgnored(2, 3, '1', [1], null);
   expect(payments.oldUses()).toEqual(['encrypt,decrypt']);
 
-  // The first steps happen almost 30 days ago, so that a real timer of the server ends the waiting time.
-  payments.setClock(-30 * DAY_MS);
   await typeNext();
   await fleet.reach(payments, 'ready for step 2');
   await expectIgnored(1, 3);
