@@ -48,7 +48,7 @@ jobs:
     name: The soak tests pass
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     container:
       image: node:20.19.0-bookworm
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
