@@ -75,7 +75,7 @@ interface Situation {
   readonly waves: OpenWork['waves'];
   /** The keys that have a copy or a finished successor, and still exist. */
   readonly settled: readonly KeyEntry[];
-  /** Such keys that the last check has not seen. With the same login, `retire` would not find them either. */
+  /** The keys that are still to be retired, but that the last check has not seen. */
   readonly unseen: readonly KeyEntry[];
 }
 
