@@ -306,13 +306,16 @@ test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason s
   expect(await lines('plan', 'to-hsm', '--verbose')).toContain('For each key:');
 });
 
-test('a Ctrl-C at the very end of a stage keeps the next stage from starting', async () => {
+test.each([
+  ['at the very end of a stage', undefined, 'has not started its next run'],
+  ['just after a stage', true, 'Done · 3 of 3'],
+] as const)('a Ctrl-C %s keeps the next stage from starting', async (_moment, isStored, text) => {
   const fixture = await aFixture();
   await fixture.fill('locked-', 1, { isExportable: false });
   // The second entry of this kind is the last one of the first run.
-  const signals = [{ signal: 'SIGINT', kind: 'owner', nth: 2 }] as const;
+  const signals = [{ signal: 'SIGINT', kind: 'owner', nth: 2, isStored }] as const;
   const ended = await startCli(['migrate', '--yes'], { cwd: fixture.dir, signals }).result;
-  expect(ended).toMatchObject({ code: 130, stderr: expect.stringContaining('has not started its next run') });
+  expect(ended).toMatchObject({ code: 130, stderr: expect.stringContaining(text) });
   expect(await fixture.labels('target')).toEqual(['key-0001', 'key-0002', 'key-0003']);
   await fixture.keyferry('migrate', '--yes');
   expect(await fixture.labels('target')).toHaveLength(4);
