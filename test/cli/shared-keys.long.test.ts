@@ -1,6 +1,5 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { addSecondMigration, editFile } from '../support/files/listed-data.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 const cluster = (name: string, users: string): string =>
@@ -43,18 +42,32 @@ test('a user that the new cluster lacks keeps the old keys until somebody consen
 
 test('a check with another crypto user does not hide that the keys of the owner are still to be retired', async () => {
   const fixture = new MigrationFixture(cluster('source', 'owner, app') + cluster('target', 'owner'));
-  const logIn = (user: string): void => {
-    const file = join(fixture.dir, 'devices.yaml');
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/ user: \w+/, ` user: ${user}`));
-  };
   await fixture.fill('own-', 2);
   fixture.describe('inputs: { wrapping_bits: 2048 }');
   await fixture.migrate(0);
-  logIn('app');
+  editFile(fixture, 'devices.yaml', 'user: owner', 'user: app');
   for (const command of ['check', 'overview'])
     expect((await fixture.keyferry(command)).stdout).toMatch(/not seen 2 old keys \(own-0001, own-0002\).* that login/);
-  logIn('owner');
+  editFile(fixture, 'devices.yaml', 'user: app', 'user: owner');
   const { stdout } = await fixture.keyferry('check');
   expect(stdout).toContain('Next: keyferry retire --step 1');
   expect(stdout).not.toContain('not seen');
+});
+
+test('after plan files, each of two migrations names only the unseen keys of its own old device', async () => {
+  const fixture = new MigrationFixture(cluster('source', 'owner') + cluster('target', 'app, owner'));
+  await fixture.fill('own-', 2);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  const second = addSecondMigration(fixture, 'inputs: { elsewhere: "no data, says Anna Berg" }');
+  await fixture.migrate(0, '--out', 'first.plan');
+  await fixture.migrate(0, 'first.plan');
+  await fixture.migrate(0, ...second, '--out', 'second.plan');
+  await fixture.migrate(0, ...second, 'second.plan');
+  editFile(fixture, 'devices.yaml', '[app, owner], user: owner', '[app, owner], user: app');
+  const screen = async (...args: string[]) => (await fixture.keyferry(...args)).stdout;
+  expect(await screen('check', ...second)).toContain('not seen 2 old keys (own-0001, own-0002)');
+  expect(await screen('overview')).toContain('not seen 2 old keys (own-0001, own-0002)');
+  expect(await screen('check')).toMatch(/^source cannot go yet(?!.*not seen)/s);
+  editFile(fixture, 'devices.yaml', 'user: app', 'user: owner');
+  expect(await screen('check', ...second)).toMatch(/^(?!.*not seen).*Next: keyferry retire --step 1/s);
 });
