@@ -299,8 +299,8 @@ async function findEarlierCopies(
     if (record === null || entry === undefined) return;
     if (entry.arrivals.some(({ by, kind, state }) => by.isWeak && kind !== 'successor' && state === 'holds')) {
       const way = await gate.findWayTo(over.from, record);
-      if (way.finding === 'accepted')
-        return conclude(draft, 'duplicate', `already on ${way.on?.bound.settings.name}: ${way.reason}`);
+      if (way.kind === 'copy' && way.finding === 'accepted')
+        return conclude(draft, 'duplicate', `already on ${way.on.bound.settings.name}: ${way.reason}`);
     }
     // `entry.arrival` is never the copy on an escrow device.
     const arrival = [entry.arrival, ...entry.arrivals].find((each) => each?.kind === 'copy' && each.state === 'holds');

@@ -8,6 +8,7 @@ import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName, labelWithoutVersion } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelHex, labelText, type NewName, renamed } from '../keys/key-record.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
+import { recordOfCopy } from '../ledger/gate/way.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo, groupBy } from '../lists-by-key.ts';
 import { readIfThere, refOn } from '../proof/material.ts';
@@ -154,7 +155,7 @@ async function provenKey(name: string, gate: Gate, source: BoundDevice, target: 
   const old = locator && other === undefined ? await readIfThere(source, refOn(source, locator), true) : null;
   if (old === null) return {};
   const arrived =
-    (await recordedSuccessor(gate.ledger, old, target)) ?? (await gate.findWayTo(source.role, old)).record;
+    (await recordedSuccessor(gate.ledger, old, target)) ?? recordOfCopy(await gate.findWayTo(source.role, old));
   if (arrived !== undefined) return nameFor(name, old.locator, arrived.locator, target);
   return {
     problem: `the key ${JSON.stringify(name)} has no copy or successor on ${target.settings.name}; let it migrate first, or name another key in the column new-key`,

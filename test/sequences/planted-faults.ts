@@ -155,7 +155,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the gate refuses everything',
-    replacements: [[`${NEEDS}/key-itself.js`, 'way.basis !== undefined', 'false']],
+    replacements: [[`${NEEDS}/key-itself.js`, "way.kind !== 'none'", 'false']],
     sequence: { theme: 'move', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },

@@ -8,7 +8,7 @@ import { onCode, readIfThere, refOn } from '../../proof/material.ts';
 import type { Ledger } from '../ledger.ts';
 import type { GoingKey } from './going.ts';
 import type { OldKey } from './old-key.ts';
-import type { Way } from './other-ways.ts';
+import { isKeyWay, type Way } from './way.ts';
 
 export async function hasEverSigned({ scene, old, way }: GoingKey): Promise<boolean> {
   if (old.uses.includes('sign')) return true;
@@ -16,8 +16,10 @@ export async function hasEverSigned({ scene, old, way }: GoingKey): Promise<bool
 }
 
 /** On a PKCS#11 device, a successor gets the uses of its old key. */
-async function hasInheritedSigning({ on, locator }: Way): Promise<boolean> {
-  if (on === undefined || locator === undefined || !isKind(on.bound.settings, 'pkcs11')) return false;
+async function hasInheritedSigning(way: Way): Promise<boolean> {
+  if (!isKeyWay(way)) return false;
+  const { on, locator } = way;
+  if (locator === undefined || !isKind(on.bound.settings, 'pkcs11')) return false;
   const record = await readIfThere(on.bound, refOn(on.bound, { ...locator, fingerprint: null }));
   return record?.attributes.sign === true;
 }

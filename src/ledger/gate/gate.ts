@@ -8,7 +8,7 @@
  * | needs.ts | which needs each kind of question asks |
  * | answers.ts | what a need can answer |
  * | what-stays.ts | what counts as a proof |
- * | going.ts, other-ways.ts | how the gate finds a copy or successor |
+ * | going.ts, way.ts, other-ways.ts | how the gate finds a copy or successor |
  * | needs/ | what meets each need |
  *
  * If a device call fails, the gate throws the error and gives no answer.
@@ -23,11 +23,12 @@ import { type Going, readGoing, renamedVersions } from './going.ts';
 import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
 import { whyNoNewSuccessor } from './new-successor.ts';
 import { OldKey } from './old-key.ts';
-import { findWay, type Way } from './other-ways.ts';
+import { findWay } from './other-ways.ts';
 import type { Question } from './questions.ts';
 import { type GateOptions, Scene } from './scene.ts';
 import { hasForeignNamesake, type NameQuestion } from './shared-names.ts';
 import { ABOUT_SUBSTITUTE, type Answers, type Verdict, verdictOf } from './verdict.ts';
+import type { CopyWay, Way } from './way.ts';
 import { WhatStays } from './what-stays.ts';
 
 export class Gate {
@@ -59,9 +60,9 @@ export class Gate {
   }
 
   /** Returns the usable copy of a key on the other devices, or null. */
-  async findCopy(device: string, record: KeyRecord): Promise<Way | null> {
+  async findCopy(device: string, record: KeyRecord): Promise<CopyWay | null> {
     const way = await this.findWayTo(device, record);
-    return way.copy === undefined ? null : way;
+    return way.kind === 'copy' && way.copy !== undefined ? way : null;
   }
 
   /** Looks for the key on the other devices, without asking what depends on it. */

@@ -5,7 +5,7 @@ import type { Decision } from '../entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS } from './findings.ts';
 import { OldKey } from './old-key.ts';
-import { findWay, isImportedCopy, isPretence, pretenceOf, type Way, type WaySearch } from './other-ways.ts';
+import { findWay, isPretence, pretenceOf, type WaySearch } from './other-ways.ts';
 import {
   type CopyKind,
   type CopyQuestion,
@@ -18,6 +18,7 @@ import {
 } from './questions.ts';
 import type { Scene } from './scene.ts';
 import { DAY_MS } from './waiting-time.ts';
+import { isImportedCopy, noWay, type Way } from './way.ts';
 import { WhatStays } from './what-stays.ts';
 
 /** An older receipt does not prove that the other site still has the key. */
@@ -99,10 +100,10 @@ async function readKey(scene: Scene, question: KeyQuestion): Promise<GoingKey> {
 
 async function wayOf(scene: Scene, { record, expected }: KeyQuestion, search: WaySearch): Promise<Way> {
   if (expected !== undefined) return expectedWay(search, expected.kind, scene.indexOf(expected.to));
-  if (record.class === 'public') return { finding: 'same', reason: 'it is public' };
+  if (record.class === 'public') return noWay('same', 'it is public');
   if (!scene.mayUseKeys) return recordedWay(search);
   const way = await findWay(search);
-  return isImportedCopy(way) ? { ...way, isService: true } : way;
+  return way.kind === 'copy' && isImportedCopy(way) ? { ...way, isService: true } : way;
 }
 
 /** The copy or successor does not exist yet. A copy will have the uses of its source. */
@@ -112,22 +113,24 @@ function expectedWay(
   on: DeviceIndex,
 ): Way {
   const { name } = on.bound.settings;
-  if (isPretence(old.bound, on.bound)) return { finding: 'simulated', reason: pretenceOf(on.bound) };
+  if (isPretence(old.bound, on.bound)) return noWay('simulated', pretenceOf(on.bound));
   if (!others.includes(on) && old.record.class !== 'public')
-    return { finding: 'only-here', reason: `this run also takes keys away from ${name}, so no key there counts` };
+    return noWay('only-here', `this run also takes keys away from ${name}, so no key there counts`);
   const planned = { reason: `this run brings it to ${name}`, basis: 'left-to-run', on } as const;
-  if (kind === 'successor') return { ...planned, finding: 'replaced', isSuccessor: true };
-  return { ...planned, finding: 'same', record: old.record, isService: kind === 'service-copy' };
+  if (kind === 'successor') return { ...planned, kind: 'successor', finding: 'replaced' };
+  return { ...planned, kind: 'copy', finding: 'same', record: old.record, isService: kind === 'service-copy' };
 }
 
 /** For a plan that may use no key: says what the ledger knows, without asking a device. */
 export function recordedWay({ old, others }: WaySearch): Way {
-  const isOpen = (serial: string): boolean => others.some(({ bound }) => bound.description.serial === serial);
-  const arrival = old.entry?.arrivals.find(({ state, locator }) => state === 'holds' && isOpen(locator.serial));
-  if (arrival === undefined) return { finding: 'not-comparable', reason: 'no run has recorded a copy' };
-  const recorded = { reason: `run ${arrival.by.run} has recorded its copy`, basis: 'left-to-run' } as const;
-  if (arrival.kind === 'successor') return { ...recorded, finding: 'replaced', isSuccessor: true };
-  return { ...recorded, finding: 'same', isService: arrival.kind === 'service-copy' };
+  const holderOf = ({ serial }: Locator): DeviceIndex | undefined =>
+    others.find(({ bound }) => bound.description.serial === serial);
+  const arrival = old.entry?.arrivals.find(({ state, locator }) => state === 'holds' && holderOf(locator));
+  const on = arrival && holderOf(arrival.locator);
+  if (arrival === undefined || on === undefined) return noWay('not-comparable', 'no run has recorded a copy');
+  const recorded = { reason: `run ${arrival.by.run} has recorded its copy`, basis: 'left-to-run', on } as const;
+  if (arrival.kind === 'successor') return { ...recorded, kind: 'successor', finding: 'replaced' };
+  return { ...recorded, kind: 'copy', finding: 'same', isService: arrival.kind === 'service-copy' };
 }
 
 /** True for a plan that may use no key, and so has not looked at the copy or successor that exists. */

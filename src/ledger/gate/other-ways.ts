@@ -15,57 +15,8 @@ import { FINDINGS, type Finding } from './findings.ts';
 import { lostUsers } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
 import { isRotatedAway, rotationOn } from './rotated-successor.ts';
+import { type Basis, type CopyWay, hasCopy, isServiceCopy, type NoWay, noWay, type Way } from './way.ts';
 import { lacking, waivedLosses, weaknessOf } from './weakness.ts';
-
-/** Says how the gate knows that a key is the copy or successor. Only `seen` needs no record. */
-export type Basis =
-  | 'seen'
-  | 'recorded-comparison'
-  | 'check-value'
-  | 'import-comparison'
-  | 'weak-verification'
-  | 'recorded-successor'
-  | 'receipt'
-  | 'left-to-run';
-
-export interface Way {
-  readonly finding: Finding;
-  /** The end of a sentence about the old key. */
-  readonly reason: string;
-  /** Set if the key has a copy, a receipt or a successor that works, whatever uses or restrictions it lacks. */
-  readonly basis?: Basis;
-  readonly isSuccessor?: true;
-  /** The name of that copy or successor. */
-  readonly locator?: Locator;
-  /** The uses, users and restrictions that it lacks with consent. */
-  readonly waived?: readonly string[];
-  /** True if several copies have the uses of the old key between them. */
-  readonly isShared?: true;
-  /** The device on which the copy, the successor or the receipt is. */
-  readonly on?: DeviceIndex;
-  /** The copy, if it is usable and has the same material. Its fingerprint is the one that was compared. */
-  readonly copy?: Locator;
-  /** The salt of that fingerprint, in hex. */
-  readonly salt?: string;
-  /** True if a key service has the copy, which gives no material back. */
-  readonly isService?: boolean;
-  /** The copy as it was read just now. Set if it has the same material, or if a run has accepted it. */
-  readonly record?: KeyRecord;
-  /** Set if the copy is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
-  readonly lost?: readonly string[];
-  /** The copy or successor, if `lost` names users with whom it is not shared. */
-  readonly unshared?: Locator | undefined;
-}
-
-/** True if the material of the key is somewhere else, whatever else is wrong there. */
-export const hasCopy = ({ basis, isSuccessor }: Way): boolean => basis !== undefined && isSuccessor !== true;
-
-/** True if that copy has all uses, and is not in a key service. */
-export const hasCopyOnHsm = (way: Way): boolean => hasCopy(way) && way.isService !== true && way.finding !== 'lost-use';
-
-/** AWS KMS gives no material out, so a key that it shares with another device was imported. */
-export const isImportedCopy = ({ on, record }: Way): boolean =>
-  on !== undefined && isKind(on.bound.settings, 'kms') && record?.attributes.local === false;
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -115,48 +66,47 @@ async function* waysTo(search: WaySearch): AsyncIterable<Way> {
   const { old, others } = search;
   for (const index of others)
     for await (const way of waysOn(index, search)) {
-      if (way.basis !== undefined && isPretence(old.bound, index.bound))
-        yield { finding: 'simulated', reason: pretenceOf(index.bound) };
-      else yield { ...way, on: index };
+      const isSimulated = way.kind !== 'none' && isPretence(old.bound, index.bound);
+      yield isSimulated ? noWay('simulated', pretenceOf(index.bound)) : way;
     }
 }
 
 /** Yields every key with the material of the old one, whatever it lacks. `first` is a way that is known already. */
 export async function* copiesOf(search: WaySearch, first?: Way): AsyncIterable<Copy> {
-  if (first?.on !== undefined && first.record !== undefined) yield { holder: first.on.bound, record: first.record };
-  for await (const { on, record } of waysTo(search))
-    if (on !== undefined && record !== undefined) yield { holder: on.bound, record };
+  if (first?.kind === 'copy' && first.record !== undefined) yield { holder: first.on.bound, record: first.record };
+  for await (const way of waysTo(search))
+    if (way.kind === 'copy' && way.record !== undefined) yield { holder: way.on.bound, record: way.record };
 }
 
 export async function findWay(search: WaySearch): Promise<Way> {
   const { others } = search;
   const ways: Way[] = [];
-  let partial: Way | undefined;
+  let partial: CopyWay | undefined;
   for await (const found of waysTo({ ...search, isOneEnough: true })) {
-    const isPartialCopy = found.lost !== undefined && found.record !== undefined;
-    if (isPartialCopy) partial = together(partial, found);
-    const way = isPartialCopy && partial !== undefined ? partial : found;
-    // The newest partial way includes the earlier ones.
-    ways.splice(way === partial ? 0 : ways.length, 0, way);
-    if (way.finding === 'same' && way.isService !== true) break;
+    let way = found;
+    if (found.kind === 'copy' && found.lost !== undefined) {
+      // The newest partial way includes the earlier ones.
+      partial = together(partial, found);
+      way = partial;
+      ways.unshift(way);
+    } else ways.push(way);
+    if (way.finding === 'same' && !isServiceCopy(way)) break;
   }
   const good = ways.filter(({ finding }) => FINDINGS[finding].mayGo);
   const names = others.map(({ bound }) => bound.settings.name).join(' or ');
   const none =
     others.length === 0 ? 'keyferry sees no other device that keeps its keys' : `no key on ${names} has its material`;
   return (
-    good.find(({ finding, isService }) => finding !== 'replaced' && isService !== true) ??
-    good[0] ??
-    mostTelling(ways) ?? { finding: 'only-here', reason: none }
+    good.find((way) => hasCopy(way) && !isServiceCopy(way)) ?? good[0] ?? mostTelling(ways) ?? noWay('only-here', none)
   );
 }
 
 /** A use is not lost if another copy has it. */
-function together(earlier: Way | undefined, next: Way): Way {
+function together(earlier: CopyWay | undefined, next: CopyWay): CopyWay {
   if (earlier === undefined) return next;
   const lost = (earlier.lost ?? []).filter((name) => next.lost?.includes(name));
-  const [main, other] = earlier.isService === true ? [next, earlier] : [earlier, next];
-  const names = [...new Set([main, other].map(({ on }) => on?.bound.settings.name))].join(' and ');
+  const [main, other] = earlier.isService ? [next, earlier] : [earlier, next];
+  const names = [...new Set([main, other].map(({ on }) => on.bound.settings.name))].join(' and ');
   if (lost.length > 0) return { ...main, lost, reason: `each of its copies on ${names} ${lacking(lost)}` };
   const finding = main.copy === undefined || other.copy === undefined ? 'accepted' : 'same';
   return {
@@ -180,7 +130,7 @@ const mostTelling = (ways: readonly Way[]): Way | undefined =>
 async function* waysOn(index: DeviceIndex, search: WaySearch): AsyncIterable<Way> {
   const { old, fresh } = search;
   const { serial } = index.bound.description;
-  if (carriesKeys(index.bound.device)) return yield* [(await receiptOn(index.bound, search)) ?? []].flat();
+  if (carriesKeys(index.bound.device)) return yield* [(await receiptOn(index, search)) ?? []].flat();
   const recorded = old.entry?.arrivals.find(({ locator, state }) => locator.serial === serial && state !== 'deleted');
   const known: Known | undefined = fresh?.locator.serial === serial ? fresh : recorded;
   if (known?.kind !== 'successor') return yield* copiesOn(index, search, known);
@@ -211,7 +161,7 @@ async function* copiesOn(index: DeviceIndex, search: WaySearch, known: Known | u
     if (tried.has(locatorName(candidate)) || candidate.class !== old.record.class) continue;
     tried.add(locatorName(candidate));
     const isKnown = known !== undefined && locatorName(known.locator) === locatorName(candidate);
-    const way = await judgeCandidate(index.bound, search, candidate, { known, isKnown });
+    const way = await judgeCandidate(index, search, candidate, { known, isKnown });
     if (way === null) continue;
     yield way;
     if (isOneEnough && FINDINGS[way.finding].mayGo) return;
@@ -220,12 +170,14 @@ async function* copiesOn(index: DeviceIndex, search: WaySearch, known: Known | u
 
 /** `isKnown`: the candidate has the name of the copy that a run has recorded. Returns null if there is no such key. */
 async function judgeCandidate(
-  holder: BoundDevice,
+  index: DeviceIndex,
   search: WaySearch,
   candidate: Locator,
   { known, isKnown }: { readonly known: Known | undefined; readonly isKnown: boolean },
 ): Promise<Way | null> {
-  const [{ old, allowedLosses = [] }, { name }] = [search, holder.settings];
+  const { old, allowedLosses = [] } = search;
+  const holder = index.bound;
+  const { name } = holder.settings;
   const match = await old.compare(holder, candidate);
   const material = match?.isSame ? match.material : undefined;
   const key = refOn(holder, { ...candidate, fingerprint: null }, material);
@@ -236,7 +188,7 @@ async function judgeCandidate(
   });
   if (copy === null) return null;
   if (match?.isSame === false || copy === undefined)
-    return { finding: 'other-key', reason: `the key with its name on ${name} has other material` };
+    return noWay('other-key', `the key with its name on ${name} has other material`);
   const expected = {
     uses: old.uses.filter((use) => !idleUses(old.record).includes(use)),
     restrictions: old.record.restrictions,
@@ -244,18 +196,17 @@ async function judgeCandidate(
   };
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
   const weakness = weaknessOf(copy, expected, allowed);
-  const way = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
-  const { basis } = way;
-  const found = { locator: copy.locator, record: copy, waived: waivedLosses(copy, expected, allowed) };
-  const seen = { ...way, ...found, isService: known?.kind === 'service-copy' };
-  if (weakness === null) return basis === undefined ? way : seen;
-  const weak = { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
-  if (weakness.lost === undefined)
-    return basis === undefined || copy.unusableState ? weak : { ...weak, ...found, basis };
-  // If nothing proves that this key is the copy, consent to its lost uses would not help, so the losses are not
-  // reported.
-  if (basis === undefined) return way;
-  return { ...seen, ...weak, unshared: lacksUser(expected.lostUsers, allowed) ? key.locator : undefined };
+  const same = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
+  const weak = weakness && { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
+  // If nothing proves that this key is the copy, consent to its lost uses would not help, so they are not reported.
+  if (same.kind === 'none') return weak === null || weak.lost !== undefined ? same : noWay(weak.finding, weak.reason);
+  const waived = waivedLosses(copy, expected, allowed);
+  const isService = known?.kind === 'service-copy';
+  const way = { on: index, locator: copy.locator, record: copy, waived, isService, ...same };
+  if (weak === null) return way;
+  if (copy.unusableState !== undefined) return noWay(weak.finding, weak.reason);
+  if (weak.lost === undefined) return { ...way, ...weak, copy: undefined, salt: undefined };
+  return { ...way, ...weak, unshared: lacksUser(expected.lostUsers, allowed) ? key.locator : undefined };
 }
 
 async function usersWithout(search: WaySearch, holder: BoundDevice, key: KeyRef): Promise<readonly string[]> {
@@ -274,20 +225,29 @@ interface Candidate {
   readonly known: Known | undefined;
 }
 
+type Sameness = Pick<CopyWay, 'kind' | 'finding' | 'reason' | 'basis' | 'copy' | 'salt'> | NoWay;
+
 /** Says what proves that the candidate has the material of the old key. */
-async function sameness(old: OldKey, { name, key, match, known }: Candidate): Promise<Way> {
+async function sameness(old: OldKey, { name, key, match, known }: Candidate): Promise<Sameness> {
   if (match !== null) {
     const basis = basisOf(old, match);
-    return { finding: 'same', reason: `the same key is on ${name}`, basis, copy: key.locator, salt: key.salt };
+    return {
+      kind: 'copy',
+      finding: 'same',
+      reason: `the same key is on ${name}`,
+      basis,
+      copy: key.locator,
+      salt: key.salt,
+    };
   }
   const wasSource = known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
-  if (wasSource === false)
-    return { finding: 'other-key', reason: `it has other material than the key that was copied to ${name}` };
+  if (wasSource === false) return noWay('other-key', `it has other material than the key that was copied to ${name}`);
   const run = `run ${known?.by.run}${known?.at === undefined ? '' : ` on ${new Date(known.at).toISOString().slice(0, 10)}`}`;
   // A key service cannot compare some keys after their import. But their material cannot change either, so the
   // comparison of the run is still valid.
   if (wasSource !== undefined && known?.kind === 'service-copy' && known.isCompared)
     return {
+      kind: 'copy',
       finding: 'same',
       reason: `${run} compared it with the key on ${name}, which still exists`,
       basis: 'import-comparison',
@@ -295,11 +255,12 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
     };
   if (wasSource !== undefined && known?.by.isWeak)
     return {
+      kind: 'copy',
       finding: 'accepted',
       reason: `it cannot be compared, and ${run} accepted that`,
       basis: 'weak-verification',
     };
-  return { finding: 'not-comparable', reason: `nothing can compare it with the key with its name on ${name}` };
+  return noWay('not-comparable', `nothing can compare it with the key with its name on ${name}`);
 }
 
 function basisOf(old: OldKey, { method, material }: Proof): Basis {
@@ -328,13 +289,10 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const { name } = holder.settings;
   const loss = await whyLost(holder, known);
   if (loss !== null && (await isRotatedAway(index, known.locator)))
-    return { finding: 'rotated-successor', reason: rotationOn(name, old) };
-  if (loss !== null) return { finding: 'lost-successor', reason: loss };
+    return noWay('rotated-successor', rotationOn(name, old));
+  if (loss !== null) return noWay('lost-successor', loss);
   if (known.state !== undefined && (await old.wasSourceOf(known)) === false)
-    return {
-      finding: 'lost-successor',
-      reason: `it has other material than the key that run ${known.by.run} replaced`,
-    };
+    return noWay('lost-successor', `it has other material than the key that run ${known.by.run} replaced`);
   const key = refOn(holder, known.locator, materialOf(known.locator, known.by.salt));
   const successor = await holder.device.read(key, { kcv: false });
   // On a PKCS#11 device, a successor gets all uses, so it is not usable without the main one. Elsewhere its type
@@ -343,7 +301,7 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
   const weakness = weaknessOf(successor, { uses: main === undefined || isFixed ? [] : [main] }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
-    return { finding: 'lost-successor', reason: `its successor on ${name} ${weakness?.reason ?? 'has no use left'}` };
+    return noWay('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
   // The successor of a retired secret key may have inherited only the uses that were left. It could then decrypt, but
   // no application could encrypt with it.
   const writing = successor.class === 'secret' ? old.uses.filter((use) => use === 'encrypt' || use === 'wrap') : [];
@@ -353,38 +311,40 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const expected = { uses, lostUsers: users, restrictions: quorum === undefined ? {} : { quorum } };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
   const lack = weaknessOf(successor, expected, allowed);
-  const found = { basis: 'recorded-successor', isSuccessor: true, locator: known.locator } as const;
+  const found = { kind: 'successor', basis: 'recorded-successor', on: index, locator: known.locator } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
   const waived = waivedLosses(successor, expected, allowed);
   return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, waived };
 }
 
-async function receiptOn(folder: BoundDevice, { old, confirmedSince }: WaySearch): Promise<Way | null> {
+async function receiptOn(index: DeviceIndex, { old, confirmedSince }: WaySearch): Promise<Way | null> {
+  const folder = index.bound;
   const { device, settings, description } = folder;
   const key = { ...refOn(old.bound, old.record.locator), record: old.record };
   const askedAt = (await device.confirmedAt?.(key)) ?? null;
   if (askedAt === null) return null;
-  if (!(await device.hasReceipt?.(key)))
-    return { finding: 'unconfirmed', reason: `${settings.name} has no signed receipt for it` };
+  if (!(await device.hasReceipt?.(key))) return noWay('unconfirmed', `${settings.name} has no signed receipt for it`);
   const packing = old.entry?.packings.find(
     ({ locator, state }) => locator.serial === description.serial && state === 'holds',
   );
   const isSame = await isPacked(folder, old, packing);
-  if (isSame === false)
-    return { finding: 'other-key', reason: `the receipt in ${settings.name} is for another key with its name` };
+  if (isSame === false) return noWay('other-key', `the receipt in ${settings.name} is for another key with its name`);
   if (isSame === null)
-    return {
-      finding: 'not-comparable',
-      reason: `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
-    };
+    return noWay(
+      'not-comparable',
+      `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
+    );
   if (confirmedSince === undefined || Math.max(askedAt, packing?.at ?? 0) >= confirmedSince)
-    return { finding: 'confirmed', reason: `${settings.name} has a receipt for it`, basis: 'receipt' };
+    return {
+      kind: 'receipt',
+      on: index,
+      finding: 'confirmed',
+      reason: `${settings.name} has a receipt for it`,
+      basis: 'receipt',
+    };
   const day = new Date(confirmedSince).toISOString().slice(0, 10);
-  return {
-    finding: 'unconfirmed',
-    reason: `nobody was asked since ${day} whether its copy still exists; ask with handover-6-ask`,
-  };
+  return noWay('unconfirmed', `nobody was asked since ${day} whether its copy still exists; ask with handover-6-ask`);
 }
 
 /**

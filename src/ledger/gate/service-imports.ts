@@ -7,7 +7,8 @@ import { namedKey } from '../../plan-model/key-list.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FINDINGS } from './findings.ts';
 import type { GoingKey } from './going.ts';
-import { type Copy, copiesOf, findWay, isImportedCopy, type Way, type WaySearch } from './other-ways.ts';
+import { type Copy, copiesOf, findWay, type WaySearch } from './other-ways.ts';
+import { isImportedCopy, recordOfCopy, type Way } from './way.ts';
 
 export interface Import {
   /** The name of the service. */
@@ -25,12 +26,18 @@ function oncePerQuestion<Result>(find: (key: GoingKey) => Promise<Result>): (key
   };
 }
 
-export const isImportedByThisRun = ({ question, way }: GoingKey): boolean =>
-  (question.fresh ?? question.expected)?.kind === 'service-copy' && way.on !== undefined;
+/** Returns the name of the key service into which the run that asks imports the key. */
+function serviceOfThisRun({ scene, question: { fresh, expected }, way }: GoingKey): string | undefined {
+  if (fresh?.kind === 'service-copy') return scene.indexes.get(fresh.locator.serial)?.bound.settings.name;
+  return expected?.kind === 'service-copy' && way.kind === 'copy' ? way.on.bound.settings.name : undefined;
+}
+
+export const isImportedByThisRun = (key: GoingKey): boolean => serviceOfThisRun(key) !== undefined;
 
 export const importOf = oncePerQuestion(async (key): Promise<Import | undefined> => {
-  const { scene, old, way } = key;
-  if (way.on !== undefined && isImportedByThisRun(key)) return { service: way.on.bound.settings.name, run: 'this run' };
+  const { scene, old } = key;
+  const importing = serviceOfThisRun(key);
+  if (importing !== undefined) return { service: importing, run: 'this run' };
   const recorded = scene.ledger.serviceOf(old.record);
   if (recorded?.by.run) return { service: recorded.name, run: `run ${recorded.by.run}` };
   // The run of the import may be in another state directory.
@@ -39,11 +46,12 @@ export const importOf = oncePerQuestion(async (key): Promise<Import | undefined>
 });
 
 async function serviceWithCopy({ search, way }: GoingKey): Promise<string | undefined> {
-  if (way.record?.expiresAt !== undefined) return way.on?.bound.settings.name ?? 'a key service';
+  if (way.kind === 'none') return undefined;
+  if (recordOfCopy(way)?.expiresAt !== undefined) return way.on.bound.settings.name;
   const { exportable, attributes } = search.old.record;
   // Keeping a key that can never be exported would not help the service.
   if (!exportable && attributes.extractable === false) return undefined;
-  if (isImportedCopy(way)) return way.on?.bound.settings.name;
+  if (isImportedCopy(way)) return way.on.bound.settings.name;
   if (!FINDINGS[way.finding].mayGo) return undefined;
   for (const index of search.others) {
     if (index === way.on || !isKind(index.bound.settings, 'kms')) continue;

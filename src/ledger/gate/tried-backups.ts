@@ -9,7 +9,7 @@ import type { Folder } from '../folders.ts';
 import type { Ledger } from '../ledger.ts';
 import type { OpenFolders } from './folder-pairs.ts';
 import type { OldKey } from './old-key.ts';
-import type { Way } from './other-ways.ts';
+import type { Way } from './way.ts';
 
 export class TriedBackups {
   readonly #ledger: Ledger;
@@ -66,7 +66,7 @@ export class TriedBackups {
 }
 
 /** An HMAC key that is switched off has neither a fingerprint nor a KCV, so its compared copy answers for it. */
-async function hasPackedMaterial({ on, copy }: Way, { by, source }: Arrival): Promise<boolean> {
-  if (on === undefined || copy === undefined || source === null) return false;
-  return (await hasMaterial(on.bound, copy, { fingerprint: source, salt: by.salt })) === true;
+async function hasPackedMaterial(way: Way, { by, source }: Arrival): Promise<boolean> {
+  if (way.kind !== 'copy' || way.copy === undefined || source === null) return false;
+  return (await hasMaterial(way.on.bound, way.copy, { fingerprint: source, salt: by.salt })) === true;
 }

@@ -3,11 +3,11 @@ import type { Answer, Open } from './answers.ts';
 import { FINDINGS } from './findings.ts';
 import type { Going, GoingKey } from './going.ts';
 import type { NeedName } from './needs.ts';
-import type { Way } from './other-ways.ts';
+import { type CopyWay, isKeyWay, recordOfCopy, type Way } from './way.ts';
 
 export type Answers = Partial<Record<NeedName, Answer>>;
 
-export interface Verdict extends Pick<Way, 'finding' | 'reason' | 'copy' | 'salt' | 'lost' | 'unshared'> {
+export interface Verdict extends Pick<CopyWay, 'finding' | 'reason' | 'copy' | 'salt' | 'lost' | 'unshared'> {
   readonly isBlocked: boolean;
   /** The answers of the needs that the gate has asked. */
   readonly answers: Answers;
@@ -29,9 +29,11 @@ export function verdictOf(going: Going, answers: Answers, blocking: NeedName | u
     const { finding, reason } = refusal ?? ({ finding: 'same', reason: 'nothing needs it' } as const);
     return { finding, reason, isBlocked, answers, refutes: false };
   }
-  const { copy, salt, lost, unshared } = going.way;
+  const { way } = going;
+  const { copy, salt } = way.kind === 'copy' ? way : {};
+  const { lost, unshared } = isKeyWay(way) ? way : {};
   const common = { copy, salt, lost, unshared, isBlocked, answers, refutes: refutesLedger(going) };
-  if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(going.way, answers) };
+  if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(way, answers) };
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
   const { reason, file } = refusal.changed === undefined ? (files ?? refusal) : { ...files, reason: refusal.reason };
@@ -40,11 +42,13 @@ export function verdictOf(going: Going, answers: Answers, blocking: NeedName | u
 
 const ifOpen = (answer: Answer | undefined): Open | undefined => (answer?.state === 'open' ? answer : undefined);
 
-function clearanceOf({ finding, reason, record }: Way, answers: Answers): Pick<Verdict, 'finding' | 'reason'> {
+function clearanceOf(way: Way, answers: Answers): Pick<Verdict, 'finding' | 'reason'> {
   for (const name of ABOUT_SUBSTITUTE) {
     const warning = ifOpen(answers[name]);
     if (warning !== undefined) return { finding: warning.finding, reason: warning.reason };
   }
+  const { finding, reason } = way;
+  const record = recordOfCopy(way);
   if (finding === 'same' && record?.expiresAt !== undefined)
     return { finding: 'expiring', reason: `${reason}, but expires there at ${record.expiresAt}` };
   const { certificates } = answers;
@@ -54,7 +58,7 @@ function clearanceOf({ finding, reason, record }: Way, answers: Answers): Pick<V
 }
 
 function refutesLedger({ scene, stays, question, way }: GoingKey): boolean {
-  if (!FINDINGS[way.finding].refutes || way.lost !== undefined) return false;
+  if (!FINDINGS[way.finding].refutes || (isKeyWay(way) && way.lost !== undefined)) return false;
   const searched = stays.devices.map(({ bound }) => bound.description.serial);
   const arrivals = scene.ledger.findOrNamesake(question.record)?.arrivals ?? [];
   return arrivals.some(({ state, locator }) => state === 'holds' && searched.includes(locator.serial));

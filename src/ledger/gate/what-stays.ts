@@ -10,8 +10,8 @@ import { type Locator, labelText } from '../../keys/key-record.ts';
 import type { Decision } from '../entry.ts';
 import type { Folder } from '../folders.ts';
 import type { DeviceIndex } from './device-index.ts';
-import type { Basis, Way } from './other-ways.ts';
 import type { Scene } from './scene.ts';
+import type { Basis, Substitute } from './way.ts';
 
 export type ProofKind = Basis | 'certificate-file' | 'tried-backup' | 'statement' | 'consent' | 'decision';
 
@@ -55,13 +55,14 @@ export class WhatStays {
   }
 
   /** The search of other-ways.ts has found a copy, a successor or a receipt. */
-  substitute({ basis, on, isSuccessor, locator }: Way): Proof {
+  substitute(way: Substitute): Proof {
+    const { basis, on } = way;
     if (basis === 'left-to-run') return this.leftToRun();
-    if (basis === undefined || on === undefined) throw new Error('this way proves nothing');
     this.#require(on.bound);
-    const key = `its ${isSuccessor ? 'successor' : 'copy'}${locator === undefined ? '' : ` ${nameOf(locator)}`}`;
-    const what = basis === 'receipt' ? 'a signed receipt for it' : `${key}, ${EVIDENCE[basis]}`;
-    return new Proof(basis, `${on.bound.settings.name} has ${what}`);
+    const { name } = on.bound.settings;
+    if (way.kind === 'receipt' || basis === 'receipt') return new Proof(basis, `${name} has a signed receipt for it`);
+    const key = way.locator === undefined ? way.kind : `${way.kind} ${nameOf(way.locator)}`;
+    return new Proof(basis, `${name} has its ${key}, ${EVIDENCE[basis]}`);
   }
 
   /** A reader can be on the old device, because the same files keep that key in turn. */

@@ -2,7 +2,7 @@
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { pairNeeds } from '../folder-pairs.ts';
 import type { GoingKey } from '../going.ts';
-import { hasCopy, hasCopyOnHsm } from '../other-ways.ts';
+import { hasCopy, hasCopyOnHsm, recordOfCopy } from '../way.ts';
 
 export async function backups(key: GoingKey): Promise<Answer> {
   const pair = await asOpeningPair(key);
@@ -14,7 +14,7 @@ async function asOpeningPair({ scene, stays, own, way, question }: GoingKey): Pr
   const { record } = question;
   if (record.class === 'secret') return notConcerned('no-backup');
   // A copy can open a backup only if it can unwrap. Consent to the loss of that use does not change this.
-  if (hasCopy(way) && way.record?.attributes.unwrap !== false) return met(stays.substitute(way));
+  if (hasCopy(way) && recordOfCopy(way)?.attributes.unwrap !== false) return met(stays.substitute(way));
   const wantsWarnings = record.class === 'private' ? question.wantsWarnings : undefined;
   const { backup, warnings } = await pairNeeds(own.bound, record, { ...scene.options, wantsWarnings });
   if (backup !== null) return open('opens-backup', backup);
@@ -26,6 +26,6 @@ function isFileOfBackup({ scene, question: { record } }: GoingKey): boolean {
 }
 
 function asFileOfBackup({ stays, way }: GoingKey): Answer {
-  if (hasCopyOnHsm(way)) return met(stays.substitute(way));
+  if (way.kind !== 'none' && hasCopyOnHsm(way)) return met(stays.substitute(way));
   return open('opens-backup', 'its file is part of a backup, from which keyferry deletes nothing');
 }

@@ -7,20 +7,23 @@ import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { JudgedFile } from '../certificate-folder.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
+import { isServiceCopy } from '../way.ts';
 
 export async function certificates(key: GoingKey): Promise<Answer> {
   const { stays, question, own, way, decision } = key;
   if (question.record.class !== 'private') return notConcerned('no-certificate');
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
-  if (way.basis === 'receipt') return met(stays.substitute(way));
-  if (way.on === undefined || way.locator === undefined) return notConcerned('no-substitute');
-  if (!way.isSuccessor && question.loss !== 'device') return notConcerned('certificates-stay');
+  if (way.kind === 'receipt') return met(stays.substitute(way));
+  if (way.kind === 'none' || way.locator === undefined) return notConcerned('no-substitute');
+  if (way.kind === 'copy' && question.loss !== 'device') return notConcerned('certificates-stay');
 
   const old = await own.certificatesOf(question.record.locator);
   if (old.length === 0)
-    return way.isSuccessor ? await firstCertificate(key, way.on, way.locator) : notConcerned('no-certificate');
-  return way.isSuccessor ? await newCertificate(key, way.on, way.locator) : await sameCertificates(key, way.on, old);
+    return way.kind === 'successor' ? await firstCertificate(key, way.on, way.locator) : notConcerned('no-certificate');
+  return way.kind === 'successor'
+    ? await newCertificate(key, way.on, way.locator)
+    : await sameCertificates(key, way.on, old);
 }
 
 async function sameCertificates(
@@ -29,7 +32,7 @@ async function sameCertificates(
   old: readonly OtherObject[],
 ): Promise<Answer> {
   // A key service stores no certificates, so the escrow device may keep them.
-  const holders = way.isService === true ? [on, ...stays.escrows] : [on];
+  const holders = isServiceCopy(way) ? [on, ...stays.escrows] : [on];
   for (const holder of holders)
     if ((await firstMissing(old, holder)) === undefined) return met(stays.seen(holder.bound, 'the same certificates'));
   const missing = await firstMissing(old, on);

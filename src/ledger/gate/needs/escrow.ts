@@ -1,15 +1,15 @@
 /** If a migration names an escrow device, that device needs an exportable copy of each key that moves. */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
-import { hasCopy } from '../other-ways.ts';
 import { copyInEscrow, escrowNameOf, importOf } from '../service-imports.ts';
+import { hasCopy } from '../way.ts';
 
 export async function escrow(key: GoingKey): Promise<Answer> {
   const { scene, stays, old, way, decision } = key;
   const name = escrowNameOf(key);
   if (name === undefined) return notConcerned('no-escrow');
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (decision === undefined && way.isSuccessor) return notConcerned('is-replaced');
+  if (decision === undefined && way.kind === 'successor') return notConcerned('is-replaced');
   if (decision === undefined && !hasCopy(way)) return notConcerned('no-substitute');
   if (!old.record.exportable && (await importOf(key)) === undefined) return notConcerned('not-exportable');
 

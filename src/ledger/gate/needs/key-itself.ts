@@ -17,15 +17,17 @@ async function substituteOf(key: GoingKey): Promise<Answer> {
   if (isUnseen(key)) return met(stays.leftToRun());
   const unadopted = await whyUnadopted(key);
   if (unadopted !== null) return open('unadopted', unadopted);
-  if (way.basis !== undefined) return met(stays.substitute(way));
+  if (way.kind !== 'none') return met(stays.substitute(way));
   if (decision !== undefined) return met(stays.decision(decision));
   return open(way.finding, way.reason);
 }
 
 /** The application uses the key that the list names, so no other successor takes the place of the old key. */
-async function whyUnadopted({ scene, old, way: { isSuccessor, locator, on } }: GoingKey): Promise<string | null> {
-  const name = isSuccessor && scene.ledger.namedSuccessorOf(namedKey(old.record));
-  if (name === undefined || locator === undefined || on === undefined) return null;
+async function whyUnadopted({ scene, old, way }: GoingKey): Promise<string | null> {
+  if (way.kind !== 'successor') return null;
+  const { locator, on } = way;
+  const name = scene.ledger.namedSuccessorOf(namedKey(old.record));
+  if (name === undefined || locator === undefined) return null;
   const row = `its row names "${name}" under adopt-successor`;
   if (!hasName(locator, name)) return `${row}, and migrate has not adopted that key yet`;
   const namesakes = (await on.named(formsOfName(name))).filter((key) => key.class === locator.class);

@@ -8,7 +8,8 @@ import { type Going, type GoingCopy, type GoingKey, isUnseen } from '../going.ts
 import type { FilesAnswer } from '../listed-data.ts';
 import { OldKey } from '../old-key.ts';
 import { readerOfOriginal } from '../original-file.ts';
-import { type Copy, copiesOf, hasCopy } from '../other-ways.ts';
+import { type Copy, copiesOf } from '../other-ways.ts';
+import { hasCopy } from '../way.ts';
 
 export async function listedFiles(going: Going): Promise<Answer> {
   if (going.what === 'file') return await readerOfOriginal(going);

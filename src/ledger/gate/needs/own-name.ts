@@ -4,8 +4,8 @@ import type { GoingKey } from '../going.ts';
 import { canShareName, hasForeignNamesake } from '../shared-names.ts';
 
 export async function ownName({ scene, stays, old, way }: GoingKey): Promise<Answer> {
-  if (way.basis === 'receipt') return notConcerned('no-token-name');
-  if (way.on === undefined || way.locator === undefined) return notConcerned('no-substitute');
+  if (way.kind === 'receipt') return notConcerned('no-token-name');
+  if (way.kind === 'none' || way.locator === undefined) return notConcerned('no-substitute');
   if (!canShareName(way.on.bound, way.locator)) return notConcerned('no-token-name');
   const question = { old: old.record.locator, name: way.locator, hasArrived: true };
   if (!(await hasForeignNamesake(question, scene)))

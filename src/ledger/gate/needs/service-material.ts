@@ -4,7 +4,6 @@
  */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type GoingKey, recordedWay } from '../going.ts';
-import { hasCopyOnHsm } from '../other-ways.ts';
 import {
   copyInEscrow,
   escrowsOf,
@@ -13,6 +12,7 @@ import {
   importOf,
   isImportedByThisRun,
 } from '../service-imports.ts';
+import { hasCopyOnHsm, recordOfCopy } from '../way.ts';
 
 export async function serviceMaterial(key: GoingKey): Promise<Answer> {
   const { scene, stays, question, old, search, way } = key;
@@ -35,7 +35,7 @@ function hasRecordedCopy(key: GoingKey): boolean {
 }
 
 function stillNeeded({ way }: GoingKey, { service, run }: Import): Answer {
-  const end = way.record?.expiresAt;
+  const end = recordOfCopy(way)?.expiresAt;
   const expiry = end === undefined ? '' : `its copy expires at ${end}; `;
   return open(
     'service-need',

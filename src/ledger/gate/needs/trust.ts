@@ -14,7 +14,7 @@ import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { hasEverSigned } from '../former-signer.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
-import { hasCopy } from '../other-ways.ts';
+import { hasCopy } from '../way.ts';
 import type { Proof } from '../what-stays.ts';
 import { certificateFiles } from './certificates.ts';
 
@@ -60,13 +60,14 @@ export async function trust(key: GoingKey): Promise<Answer> {
 
 /** A successor counts here even if it is lost, or if its device is not open. */
 function wasReplaced({ way, question, old }: GoingKey): boolean {
-  return way.isSuccessor === true || question.fresh?.kind === 'successor' || old.entry?.successor !== undefined;
+  return way.kind === 'successor' || question.fresh?.kind === 'successor' || old.entry?.successor !== undefined;
 }
 
 /** A certificate speaks only for a successor that lacks nothing. */
 async function issuedCertificate(key: GoingKey): Promise<Proof | undefined> {
+  if (key.way.kind !== 'successor') return undefined;
   const { finding, on, locator } = key.way;
-  if (finding !== 'replaced' || on === undefined || locator === undefined) return undefined;
+  if (finding !== 'replaced' || locator === undefined) return undefined;
   const isIssued = (role: OtherObject['role']): boolean => role?.isSelfSigned === false;
   const roles = await on.rolesOf(locator);
   if (roles.some(isIssued)) return key.stays.seen(on.bound, 'a certificate that a CA has issued for its successor');

@@ -18,6 +18,7 @@ import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
 import type { OldKey } from '../old-key.ts';
 import { copiesOf, findWay } from '../other-ways.ts';
+import type { CopyWay, ReceiptWay } from '../way.ts';
 import type { Proof } from '../what-stays.ts';
 import { unreadableRun } from './readable-records.ts';
 
@@ -25,8 +26,8 @@ export async function unlistedData(key: GoingKey): Promise<Answer> {
   const { stays, way, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
-  if (way.basis === undefined || way.on === undefined) return notConcerned('no-substitute');
-  return way.isSuccessor ? ofReplacedKey(key) : await ofMovedKey(key, way.on.bound);
+  if (way.kind === 'none') return notConcerned('no-substitute');
+  return way.kind === 'successor' ? ofReplacedKey(key) : await ofMovedKey(key, way);
 }
 
 function statementFor({ scene, question, old }: GoingKey): string | null {
@@ -64,8 +65,9 @@ function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
   return couldEncrypt && isOff(entry.decryption) && entry.encryption?.state !== 'off';
 }
 
-async function ofMovedKey(key: GoingKey, holder: BoundDevice): Promise<Answer> {
-  const { scene, stays, old, way } = key;
+async function ofMovedKey(key: GoingKey, way: CopyWay | ReceiptWay): Promise<Answer> {
+  const { scene, stays, old } = key;
+  const holder = way.on.bound;
   if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
   if (!hasOtherFormat(old, holder)) return met(stays.substitute(way));
   if (!scene.mayUseKeys) return met(stays.leftToRun());
@@ -104,5 +106,5 @@ async function readingCopy({ scene, stays, old, search, way }: GoingKey): Promis
     if (record.exportable) return stays.seen(holder, 'an exportable copy of it');
   }
   const receipt = await findWay({ ...search, others: others.filter(({ bound }) => carriesKeys(bound.device)) });
-  return receipt.basis === 'receipt' ? stays.substitute(receipt) : undefined;
+  return receipt.kind === 'receipt' ? stays.substitute(receipt) : undefined;
 }

@@ -16,11 +16,11 @@ function usesOfSubstitute(key: GoingKey): Answer {
   const { stays, way, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
-  if (way.basis === undefined || way.on === undefined) return notConcerned('no-substitute');
+  if (way.kind === 'none') return notConcerned('no-substitute');
   if (!FINDINGS[way.finding].mayGo) return open(way.finding, way.reason);
-  if (way.basis === 'receipt') return met(stays.substitute(way));
+  if (way.kind === 'receipt') return met(stays.substitute(way));
   if (way.waived !== undefined && way.waived.length > 0) return met(stays.consent(way.waived));
-  if (way.isSuccessor) return met(stays.seen(way.on.bound, 'a successor that can do its work'));
+  if (way.kind === 'successor') return met(stays.seen(way.on.bound, 'a successor that can do its work'));
   return met(stays.seen(way.on.bound, way.isShared ? `a part of them; ${way.reason}` : 'a copy with all of them'));
 }
 
