@@ -94,9 +94,13 @@ async function readKey(scene: Scene, question: KeyQuestion): Promise<GoingKey> {
   };
   const way = await wayOf(scene, question, search);
   // A check reads the list of decisions itself, because the ledger has only those of the last check.
-  const decision = kind !== 'check' && FINDINGS[way.finding].isDecidable ? old.entry?.decision : undefined;
+  const decision = kind !== 'check' && isDecidable(way) ? old.entry?.decision : undefined;
   return { what: 'key', kind, question, scene, stays, own, old, search, way, decision };
 }
+
+/** A decision accepts a copy with fewer uses, but not one that is disabled or about to be deleted. */
+const isDecidable = ({ kind, finding }: Way): boolean =>
+  FINDINGS[finding].isDecidable && (kind !== 'none' || finding !== 'lost-use');
 
 async function wayOf(scene: Scene, { record, expected }: KeyQuestion, search: WaySearch): Promise<Way> {
   if (expected !== undefined) return expectedWay(search, expected.kind, scene.indexOf(expected.to));

@@ -10,10 +10,9 @@ import { type GoingKey, isUnseen } from '../going.ts';
 import { isServiceCopy } from '../way.ts';
 
 export async function certificates(key: GoingKey): Promise<Answer> {
-  const { stays, question, own, way, decision } = key;
+  const { stays, question, own, way } = key;
   if (question.record.class !== 'private') return notConcerned('no-certificate');
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (decision !== undefined) return met(stays.decision(decision));
   if (way.kind === 'receipt') return met(stays.substitute(way));
   if (way.kind === 'none' || way.locator === undefined) return notConcerned('no-substitute');
   if (way.kind === 'copy' && question.loss !== 'device') return notConcerned('certificates-stay');

@@ -25,13 +25,20 @@ import { unreadableRun } from './readable-records.ts';
 export async function unlistedData(key: GoingKey): Promise<Answer> {
   const { stays, way, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (decision !== undefined) return met(stays.decision(decision));
-  if (way.kind === 'none') return notConcerned('no-substitute');
+  if (way.kind === 'none') return decision === undefined ? notConcerned('no-substitute') : ofUncomparedKey(key);
   return way.kind === 'successor' ? ofReplacedKey(key) : await ofMovedKey(key, way);
 }
 
 function statementFor({ scene, question, old }: GoingKey): string | null {
   return question.statement ?? scene.ledger.statementOf(old.record);
+}
+
+/** A row under `leave` accepts a copy that nothing has compared, but does not show that the copy decrypts. */
+function ofUncomparedKey(key: GoingKey): Answer {
+  if (!canReadData(key.old.record.class, key.old.uses)) return notConcerned('cannot-decrypt');
+  const statement = statementFor(key);
+  if (statement !== null) return met(key.stays.statement(statement));
+  return open('not-comparable', `${key.way.reason}; if no data needs it, say so with -i elsewhere=…`);
 }
 
 const OUTDATED_DIRECTORY =
