@@ -1,8 +1,8 @@
 /** Tests the documentation: generated parts are up to date, everything that it mentions exists, and its links work. */
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, normalize } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { generateDocuments } from '../scripts/docs/documents.ts';
 import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
@@ -11,6 +11,7 @@ import type { Shell } from '../src/cli/shell.ts';
 import { ERROR_CODES } from '../src/errors/codes.ts';
 import { NEEDS } from '../src/ledger/gate/needs.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
+import { modulesNamed } from '../src/storage/pkcs11-modules.ts';
 import { commandsOf, PAGES } from './manual/page.ts';
 import { FIXTURES, RUN_ELSEWHERE } from './manual/pages.ts';
 import { ADAPTERS } from './support/engine/adapters.ts';
@@ -200,9 +201,20 @@ describe('example devices files', () => {
       .map((fence) => ({ place: `${path}:${fence.line}`, text: fence.text })),
   );
 
+  /** An example names this module. No test here loads it, so an empty file serves on a computer without SoftHSM. */
+  function requireSoftHsmByName(home: string): void {
+    vi.stubEnv('HOME', home);
+    if (modulesNamed('softhsm2').length > 0) return;
+    const [folder, library] = [join(home, '.config/pkcs11/modules'), join(home, 'libsofthsm2.so')];
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    writeFileSync(library, '', { mode: 0o600 });
+    writeFileSync(join(folder, 'softhsm2.module'), `module: ${library}\n`, { mode: 0o600 });
+  }
+
   test.each(shown)('are valid: $place', ({ text }) => {
     const folder = mkdtempSync(join(tmpdir(), 'keyferry-docs-'));
     try {
+      requireSoftHsmByName(folder);
       const path = join(folder, 'devices.yaml');
       writeFileSync(path, text, { mode: 0o600 });
       expect([

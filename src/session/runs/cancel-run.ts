@@ -1,11 +1,11 @@
 /** Ends a run for good, or asks the process that owns it to do so. */
-import { userInfo } from 'node:os';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { postToInbox } from '../../journal/inbox.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import { isOver } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
 import type { RunResult } from '../../workflows/engine.ts';
+import { operatorName } from '../../workflows/run/run-context.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { recordOf } from '../project/read-run.ts';
 import { continueRun } from './continue-run.ts';
@@ -33,7 +33,7 @@ export async function cancelRun(
   } catch (error) {
     if (!(error instanceof KeyferryError) || error.code !== 'run-held') throw error;
     const home = await openHome(options.home);
-    await postToInbox(await home.runDir(run), { kind: 'cancel', by: userInfo().username });
+    await postToInbox(await home.runDir(run), { kind: 'cancel', by: operatorName() });
     return null;
   }
 }

@@ -162,7 +162,7 @@ export class RunContext implements RunBasis {
 }
 
 /** In containers, the user id often has no user name. */
-function operatorName(): string {
+export function operatorName(): string {
   try {
     return userInfo().username;
   } catch {

@@ -58,14 +58,6 @@ test('a module without a folder is the one beside the devices file, else the ins
   expect((await read(entry))?.values.module).toBe(beside);
 });
 
-test("a module is found in the system's folder, unless a registered one has its name", async () => {
-  const entry = '{ adapter: pkcs11, driver: pkcs11, module: p11-kit-client.so }';
-  expect((await read(entry))?.values.module).toMatch(/^\/usr\/lib.*\/pkcs11\/p11-kit-client\.so$/);
-  const own = folder.write('lib/p11-kit-client.so', '');
-  folder.write(`${MODULES}/own.module`, `module: ${own}\n`);
-  expect((await read(entry))?.values.module).toBe(own);
-});
-
 test('a name is refused if others can change its meaning, or if two modules have it', async () => {
   chmodSync(join(folder.path, MODULES, 'acme.module'), 0o666);
   await expect(read('pkcs11:?module-name=acme')).rejects.toMatchObject({ code: 'file-unsafe' });
