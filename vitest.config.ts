@@ -3,6 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
 import { FileTimes } from './test/support/runner/file-times.ts';
+import { OWN_LOCK_FOLDER } from './test/support/runner/lock-folder.ts';
 import { OtherSuites } from './test/support/runner/other-suites.ts';
 import { SlowestFirst } from './test/support/runner/slowest-first.ts';
 
@@ -53,7 +54,7 @@ export const shared: ViteUserConfig = {
       AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
       // NSS derives a key from the PIN for every secret attribute, by default with 10,000 rounds.
       NSS_MAX_MP_PBE_ITERATION_COUNT: '10',
-      NODE_OPTIONS: `--import=${QUICK_IMPORTS} --import=${COSTLY_CRYPTO}?command=0`,
+      NODE_OPTIONS: `--import=${QUICK_IMPORTS} ${OWN_LOCK_FOLDER} --import=${COSTLY_CRYPTO}?command=0`,
     },
     // Only a test that hangs may meet these. On a loaded machine everything takes ten times longer than usual.
     testTimeout: 600_000,

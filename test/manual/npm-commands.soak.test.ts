@@ -1,6 +1,7 @@
 /** Runs the commands of the manual that install or measure keyferry. They need the npm registry, and many minutes. */
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';
 import { blockOf, commandsOf } from './page.ts';
 import { Reader } from './reader.ts';
 
@@ -9,7 +10,7 @@ const printedIn = (page: string): string[] => commandsOf(page).map(({ command })
 async function inClone(): Promise<Reader> {
   const reader = new Reader();
   // npm needs the settings of this account, and the Node.js of this test.
-  Object.assign(reader.env, { HOME: process.env.HOME, PATH: process.env.PATH, NODE_OPTIONS: '' });
+  Object.assign(reader.env, { HOME: process.env.HOME, PATH: process.env.PATH, NODE_OPTIONS: OWN_LOCK_FOLDER });
   await reader.do(`git clone --quiet '${REPOSITORY}' clone`, 'cd clone');
   return reader;
 }

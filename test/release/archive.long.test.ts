@@ -23,6 +23,7 @@ import { isShown } from '../manual/output.ts';
 import { commandsOf, type PrintedCommand } from '../manual/page.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
+import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';
 import { sized, soakTest } from '../support/runner/sizes.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'keyferry-release-test-'));
@@ -38,7 +39,7 @@ const release = join(clone, 'release');
 const installed = join(dir, "an owner's #1 = 100% ü");
 
 function attempt(cwd: string, command: string, env = {}) {
-  const all = { ...process.env, NODE_OPTIONS: '', INIT_CWD: cwd, NO_COLOR: '1', LC_ALL: 'C', ...env };
+  const all = { ...process.env, NODE_OPTIONS: OWN_LOCK_FOLDER, INIT_CWD: cwd, NO_COLOR: '1', LC_ALL: 'C', ...env };
   return spawnSync('/bin/sh', ['-c', `exec 2>&1; ${command}`], { cwd, encoding: 'utf8', env: all });
 }
 

@@ -1,9 +1,11 @@
 /** Runs the built command line as users do: in its own process, with arguments, environment and streams. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { OWN_LOCK_FOLDER } from '../runner/lock-folder.ts';
 
 export const MAIN = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
 export const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
@@ -83,6 +85,8 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
   preload.searchParams.set('signals', JSON.stringify(options.signals));
   const elsewhere = new URL('./other-computer.mjs', import.meta.url);
   const loaded = [
+    // Some tests replace NODE_OPTIONS.
+    OWN_LOCK_FOLDER,
     ...['--import', keys.href],
     ...(options.signals === undefined ? [] : ['--import', preload.href]),
     ...(options.isElsewhere === true ? ['--import', elsewhere.href] : []),

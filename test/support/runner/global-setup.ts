@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createLockFolder } from './lock-folder.ts';
 import { PROGRAMS } from './support-program.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -23,6 +24,7 @@ export function setup(): () => void {
   spawnSync(process.execPath, ['scripts/join-host.mjs'], { cwd: ROOT, stdio: 'inherit' });
   const folder = mkdtempSync(join(isUsable(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'keyferry-tests-'));
   process.env.TMPDIR = folder;
+  Object.assign(process.env, createLockFolder(folder));
   buildPrograms(join(folder, PROGRAMS));
   return () => rmSync(folder, { recursive: true, force: true });
 }

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { WorkflowHandle } from '@temporalio/client';
+import { createLockFolder } from '../../../../test/support/runner/lock-folder.ts';
 import { readFleet } from '../../src/fleet-file.ts';
 import { observe } from '../../src/observe.ts';
 import { workflowIdOf } from '../../src/protocol.ts';
@@ -15,7 +16,11 @@ import { simulatedPair } from './token-pairs.ts';
 
 export const MAIN = join(import.meta.dirname, '../../dist/main.js');
 export const DAY_MS = 86_400_000;
-const PRELOADED = ['../../../../test/support/runner/quick-imports.mjs', 'disturb-task.mjs'];
+const PRELOADED = [
+  '../../../../test/support/runner/quick-imports.mjs',
+  '../../../../test/support/runner/own-lock-folder.mjs',
+  'disturb-task.mjs',
+];
 
 export class FleetFixture {
   readonly folder: string;
@@ -37,7 +42,12 @@ export class FleetFixture {
   private constructor(folder: string, server: TemporalServer) {
     this.folder = folder;
     this.server = server;
-    this.env = { PATH: process.env.PATH, HOME: folder, TEMPORAL_ADDRESS: `127.0.0.1:${server.port}` };
+    this.env = {
+      PATH: process.env.PATH,
+      HOME: folder,
+      TEMPORAL_ADDRESS: `127.0.0.1:${server.port}`,
+      ...createLockFolder(folder),
+    };
   }
 
   add(siteName: string, name: string, keyCount: number, makePair = simulatedPair): MigrationFixture {

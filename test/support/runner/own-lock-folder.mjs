@@ -1,0 +1,22 @@
+/**
+ * Lets the folder in KEYFERRY_TEST_LOCKS take the place of /run/lock. The claims of killed runs would stay there for 30
+ * days, and slow down every keyferry on this computer. keyferry has no setting for this, because all its processes must
+ * choose the same folder. These three functions are the ones that get the path in src/storage/claims.ts.
+ */
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import path from 'node:path';
+
+const folder = process.env.KEYFERRY_TEST_LOCKS;
+
+function redirect(module, name) {
+  const original = module[name];
+  module[name] = (...args) => (args[0] === '/run/lock' ? original(folder, ...args.slice(1)) : original(...args));
+}
+
+if (folder !== undefined) {
+  redirect(fs, 'statSync');
+  redirect(fs, 'readdirSync');
+  redirect(path, 'join');
+  syncBuiltinESMExports();
+}
