@@ -36,8 +36,8 @@ jobs:
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
     steps:
       # The actions are named by major tag. The jobs have no secrets, and can only read the repository.
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
         run: npm ci && npm run programs && chown -R node:node .
@@ -53,8 +53,8 @@ jobs:
       image: node:20.19.0-bookworm
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - name: Install the programs for the tests as root
         run: npm ci && npm run pretest:soak && chown -R node:node .
@@ -101,7 +101,7 @@ jobs:
       # The test of OpenDNSSEC runs here, because it mounts a folder for the socket of its signer.
       options: --init --tmpfs /dev/shm:rw,exec,size=8g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - run: npm ci && npm run programs -- --modules && npm run test:soak -- test/modules test/applications/opendnssec
