@@ -18,3 +18,9 @@ test('a database in WAL mode is read from a read-only folder without new files',
   expect(readdirSync(dir)).toEqual(['a?b#c.db']);
   reading.close();
 });
+
+test('every connection asks macOS for a full sync', () => {
+  const database = openSqlite({ path: ':memory:' });
+  expect(database.prepare('PRAGMA fullfsync').get()).toMatchObject({ fullfsync: 1 });
+  database.close();
+});
