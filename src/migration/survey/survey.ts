@@ -316,7 +316,9 @@ const OLD_SIGNATURES = ['06092a864886f70d010104', '06092a864886f70d010105', '060
 
 function certificateConcerns(pem: string, now: Date): readonly string[] {
   const certificate = new X509Certificate(pem);
-  const name = `the certificate for ${certificate.subject.replaceAll('\n', ', ') || 'nobody'}`;
+  // Node.js gives no text for an empty subject, although its types say so.
+  const subject = certificate.subject?.replaceAll('\n', ', ');
+  const name = `the certificate for ${subject || certificate.subjectAltName || 'nobody'}`;
   const end = new Date(certificate.validTo);
   const days = Math.floor((end.getTime() - now.getTime()) / DAY_MS);
   const date = end.toISOString().slice(0, 10);
