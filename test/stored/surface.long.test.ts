@@ -36,7 +36,7 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
-describe.each(['5f26468d', '97c406a7', '853354b1'])('the surface of release %s', (release) => {
+describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8'])('the surface of release %s', (release) => {
   const released = surfaceOf(release);
 
   test.each([
@@ -65,14 +65,17 @@ describe.each(['5f26468d', '97c406a7', '853354b1'])('the surface of release %s',
   });
 });
 
-test('migration.yaml has all fields of release 853354b1', () => {
-  expect(missing(surfaceOf('853354b1').files, migrationFields().entries)).toEqual([]);
+test.each(['853354b1', '20f977f8'])('migration.yaml has all fields of release %s', (release) => {
+  expect(missing(surfaceOf(release).files, migrationFields().entries)).toEqual([]);
 });
 
-test.each(['97c406a7', '853354b1'])('the package has all values and types that release %s exports', async (release) => {
-  const { library, types } = surfaceOf(release);
-  expect([...missing(library, await exportedValues()), ...missing(types, exportedTypes())]).toEqual([]);
-});
+test.each(['97c406a7', '853354b1', '20f977f8'])(
+  'the package has all values and types that release %s exports',
+  async (release) => {
+    const { library, types } = surfaceOf(release);
+    expect([...missing(library, await exportedValues()), ...missing(types, exportedTypes())]).toEqual([]);
+  },
+);
 
 test('a surface is compared so that a removed name or entry is found, and a new one is accepted', () => {
   const now = { keys: ['--where', '--new'], check: [] };

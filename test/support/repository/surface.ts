@@ -8,6 +8,7 @@ import { createProgram } from '../../../src/cli/command-line.ts';
 import type { Shell } from '../../../src/cli/shell.ts';
 import { ERROR_CODES } from '../../../src/errors/codes.ts';
 import { openSession } from '../../../src/index.ts';
+import type { OpenWorkDocument } from '../../../src/report/documents.ts';
 import { REPOSITORY } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
 import { aFolder } from '../journal/journal-folder.ts';
@@ -133,7 +134,16 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
   write('operator.pub', publicKey.export({ type: 'spki', format: 'pem' }));
 
   const run = (line: string) => runCli(line.split(' '), { cwd });
+  let waiting: OpenWorkDocument = {};
   const jsonOf = async (line: string): Promise<object> => {
+    if (line === 'a migrate that waits') {
+      write('migration.yaml', 'keyferry: 1\nmigration: surface\nfrom: source\nto: target\n');
+      await run('simulator fill source --count 1 --prefix fixed- --nonextractable-share 1');
+      waiting = (await run('migrate --yes --json')).json;
+      return waiting;
+    }
+    if (line === 'a task (in "openWork")') return waiting.openWork?.[0] ?? {};
+    if (line === 'the block to paste (in "edit")') return waiting.edit ?? {};
     if (line === 'an error (in "error")') return JSON.parse((await run('keys nowhere --json')).stderr).error;
     if (line === 'build.json of the evidence') return JSON.parse(readFileSync(join(cwd, 'all/build.json'), 'utf8'));
     const { stdout, json } = await run(`${line.replace(' (first line)', '')} --json`);
