@@ -36,8 +36,9 @@ import {
   type WrapRoute,
 } from '../objects/wrap-routes.ts';
 import { ALGORITHM, aesKeyBytes, isEd25519, rsaModulusBytes } from '../wire/algorithms.ts';
-import { objectName } from '../wire/object-names.ts';
-import type { ObjectInfo } from '../wire/objects.ts';
+import { capabilitiesBeyond, capabilityNames } from '../wire/capabilities.ts';
+import { idText, objectName } from '../wire/object-names.ts';
+import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
 
 function refusals(hsm: YubiHsm, payload: HsmObject, wrapping: ObjectInfo | null, route: WrapRoute): readonly Refusal[] {
@@ -106,7 +107,21 @@ async function preview(hsm: YubiHsm, args: Partial<Keys>, name: string | undefin
   const wrapping = wrappingKey === undefined ? null : (await locate(hsm, wrappingKey)).info;
   const payload = await locate(hsm, args.key);
   const blocks = refusals(hsm, payload, wrapping, route).map(({ reason }) => block(reason));
+  if (blocks.length === 0 && wrapping === null) blocks.push(...(await delegationBlocks(hsm, payload.info, route)));
   return blocks.length > 0 || route.carries === 'key' ? blocks : lostNameNotes(payload);
+}
+
+/** A plan does not know the wrap key yet. It blocks a key that neither a new nor an existing wrap key could export. */
+async function delegationBlocks(hsm: YubiHsm, payload: ObjectInfo, route: WrapRoute): Promise<readonly Finding[]> {
+  const beyond = capabilitiesBeyond(payload.capabilities, hsm.authority.delegated);
+  if (beyond === 0n) return [];
+  for (const listed of await hsm.list({ type: OBJECT_TYPE[route.oaep === null ? 'wrap-key' : 'public-wrap-key'] })) {
+    const wrapping = await hsm.info(listed);
+    if (wrapping !== null && mayWrap(payload, wrapping, route).length === 0) return [];
+  }
+  const login = `the authentication key ${idText(hsm.authority.keyId)}`;
+  const lack = `${login} does not delegate ${capabilityNames(beyond).join(', ')}, so no wrap key can export this key`;
+  return [block(`${lack}; log in with an authentication key that delegates all capabilities of the key`)];
 }
 
 /**
