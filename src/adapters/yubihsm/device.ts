@@ -15,7 +15,7 @@ import type {
   OtherObject,
   Trust,
 } from '../../device/adapter.ts';
-import { ActingDevice } from '../../device/kit/acting-device.ts';
+import { ActingDevice, withSalt } from '../../device/kit/acting-device.ts';
 import { type Arguments, block } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -171,8 +171,8 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
   }
 
   async fingerprint({ key, salt, methods }: FingerprintRequest): Promise<Fingerprint | null> {
-    this.keepSalt(salt);
-    return await fingerprintKey(this.#hsm, await this.#locate(key), salt, methods);
+    if (key.salt === undefined) this.keepSalt(salt);
+    return await fingerprintKey(this.#hsm, await this.#locate(withSalt(key, salt)), salt, methods);
   }
 
   async challenge(request: ChallengeRequest): Promise<Uint8Array | null> {

@@ -7,7 +7,7 @@ import { uptime } from 'node:os';
 import type { ErrorCode } from '../../errors/codes.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Difference } from '../../keys/differences.ts';
-import { carriesMark, isKeyRef, isObjectClass, labelText, renamed } from '../../keys/key-record.ts';
+import { carriesMark, isKeyRef, isObjectClass, type KeyRef, labelText, renamed } from '../../keys/key-record.ts';
 import { arrivalOf } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';
@@ -22,7 +22,10 @@ export interface ActingConnection {
   fail(code: ErrorCode, message: string): KeyferryError;
   /** How many calls may be previewed at the same time. Absent: one. */
   readonly parallel?: number;
-  /** The latest salt of a call. Devices that distinguish keys with the same name by fingerprint have this field. */
+  /**
+   * The latest salt of a call. Devices that distinguish keys with the same name by fingerprint have this field. A
+   * parallel call can replace it at any time, so it serves only for a key that has no `salt` of its own.
+   */
   salt?: Uint8Array | null;
   /**
    * True if the actions give the restrictions of a source key to its copy. Absent: the device knows no restrictions.
@@ -66,7 +69,7 @@ export class ActingDevice<Connection extends ActingConnection>
     for (const [index, args] of calls.entries()) {
       findings.push(
         await blocksOnError(() => {
-          checked.push({ index, args: this.#checked(action, args, 'preview') });
+          checked.push({ index, args: this.#salted(this.#checked(action, args, 'preview'), salt) });
           return [];
         }),
       );
@@ -151,10 +154,18 @@ export class ActingDevice<Connection extends ActingConnection>
     );
   }
 
+  /** Gives each key the salt of its call, because calls with other salts run at the same time. */
+  #salted(args: Arguments, salt: Uint8Array | null | undefined): Arguments {
+    if (!salt || this.#connection.salt === undefined) return args;
+    const salted: Record<string, Arguments[string]> = {};
+    for (const [name, value] of Object.entries(args)) salted[name] = isKeyRef(value) ? withSalt(value, salt) : value;
+    return salted;
+  }
+
   /** Checks the arguments and puts the mark into the label if the new object's id cannot carry it. */
   #prepared(action: Action<Connection>, call: ActionCall, purpose: Purpose): ActionCall {
     const { mark } = call;
-    const args = this.#checked(action, call.args, purpose);
+    const args = this.#salted(this.#checked(action, call.args, purpose), call.salt);
     const needsLabel =
       mark?.isTemporary === true && !this.hasMarkedId(args, mark) && 'label' in action.spec.input.fields;
     return { ...call, args: needsLabel ? withMarkedLabel(args, mark.text) : args };
@@ -167,6 +178,17 @@ export class ActingDevice<Connection extends ActingConnection>
     if (action === undefined) throw this.#connection.fail('argument-invalid', `unknown action "${name}".`);
     return action;
   }
+}
+
+/** A key keeps its own salt, and a key without a fingerprint needs none. */
+export function withSalt(key: KeyRef, salt: Uint8Array): KeyRef {
+  if (key.salt !== undefined || !key.locator?.fingerprint) return key;
+  return Object.assign({}, key, { salt: Buffer.from(salt).toString('hex') });
+}
+
+/** Returns the salt of the fingerprint in the locator of this key, or null if it is unknown. */
+export function saltOf(key: KeyRef, connection: Pick<ActingConnection, 'salt'>): Uint8Array | null {
+  return key.salt === undefined ? (connection.salt ?? null) : new Uint8Array(Buffer.from(key.salt, 'hex'));
 }
 
 /** In bytes. The shortest label limit of all supported devices (YubiHSM). */

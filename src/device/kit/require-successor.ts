@@ -3,7 +3,7 @@
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { Finding } from '../adapter.ts';
 import { isOneDevice } from '../serial-numbers.ts';
-import type { ActingConnection } from './acting-device.ts';
+import { type ActingConnection, saltOf } from './acting-device.ts';
 import { type Action, actionsOver, block, done } from './action.ts';
 import { REQUIRE_SUCCESSOR } from './contracts.ts';
 
@@ -51,7 +51,7 @@ export function successorAction<Connection extends ActingConnection>(
     },
     async perform(connection, { args: { like } }) {
       if (isOnItself(connection, like)) throw connection.fail('argument-invalid', `${ON_ITSELF}.`);
-      const [key] = await successors(connection, [like], connection.salt ?? null);
+      const [key] = await successors(connection, [like], saltOf(like, connection));
       if (!key) throw connection.fail('key-not-found', `there is ${NO_SUCCESSOR}.`);
       return done({ key });
     },

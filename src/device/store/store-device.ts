@@ -145,7 +145,7 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
 
   async fingerprint({ key: ref, salt, methods, byUse }: FingerprintRequest): Promise<Fingerprint | null> {
     const open = this.#open;
-    this.keepSalt(salt);
+    if (ref.salt === undefined) this.keepSalt(salt);
     const key = await open.locate(ref);
     const fingerprint = await open.fingerprint(key, salt, methods);
     if (fingerprint !== null && byUse === true && !(await open.isComplete(key)))

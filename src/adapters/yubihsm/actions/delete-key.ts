@@ -4,6 +4,7 @@
  */
 
 import type { ActionResult, Finding, Reconciliation } from '../../../device/adapter.ts';
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { DELETE_KEY } from '../../../device/kit/contracts.ts';
@@ -34,11 +35,12 @@ function refusalOf(hsm: YubiHsm, { info, isHalf }: HsmObject): string | null {
  * id and label. If one of them was deleted, its name still matches the other one. Only the fingerprint shows that this
  * is a different key.
  */
-async function remainingObjects(hsm: YubiHsm, { locator }: KeyRef): Promise<readonly HsmObject[]> {
+async function remainingObjects(hsm: YubiHsm, ref: KeyRef): Promise<readonly HsmObject[]> {
+  const { locator } = ref;
   if (locator.serial !== hsm.serial) return [];
   const objects = await objectsNamed(hsm, locator);
-  const isKnown = locator.fingerprint !== null && hsm.salt !== null;
-  return objects.length === 1 && isKnown ? await withFingerprint(hsm, objects, locator.fingerprint) : objects;
+  const isKnown = locator.fingerprint !== null && saltOf(ref, hsm) !== null;
+  return objects.length === 1 && isKnown ? await withFingerprint(hsm, objects, ref) : objects;
 }
 
 const preview = async (hsm: YubiHsm, ref: KeyRef | undefined): Promise<readonly Finding[]> =>

@@ -3,6 +3,7 @@
  * terms, for example an AES key and an AES wrap key. Then the fingerprint decides. Without a fingerprint the call
  * fails, because keyferry does not guess.
  */
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import { type KeyRef, type Locator, labelText } from '../../../keys/key-record.ts';
 import { objectIdOf } from '../wire/object-names.ts';
@@ -47,7 +48,8 @@ export async function objectsNamed(
 }
 
 /** Rejects with `key-not-found` or `key-ambiguous`. */
-export async function locate(hsm: YubiHsm, { locator }: KeyRef): Promise<HsmObject> {
+export async function locate(hsm: YubiHsm, key: KeyRef): Promise<HsmObject> {
+  const { locator } = key;
   if (locator.serial !== hsm.serial) {
     throw hsm.fail(
       'key-not-found',
@@ -58,7 +60,7 @@ export async function locate(hsm: YubiHsm, { locator }: KeyRef): Promise<HsmObje
   const [first] = candidates;
   if (first === undefined) throw hsm.fail('key-not-found', `the device has no ${inWords(locator)}.`);
   if (candidates.length === 1) return first;
-  const matches = await withFingerprint(hsm, candidates, locator.fingerprint);
+  const matches = await withFingerprint(hsm, candidates, key);
   const [match] = matches;
   if (match !== undefined && matches.length === 1) return match;
   const types = candidates.map(
@@ -74,12 +76,13 @@ export async function locate(hsm: YubiHsm, { locator }: KeyRef): Promise<HsmObje
 export async function withFingerprint(
   hsm: YubiHsm,
   candidates: readonly HsmObject[],
-  fingerprint: Fingerprint | null,
+  key: KeyRef,
 ): Promise<readonly HsmObject[]> {
-  if (fingerprint === null || hsm.salt === null) return [];
+  const [{ fingerprint }, salt] = [key.locator, saltOf(key, hsm)];
+  if (fingerprint === null || salt === null) return [];
   const matches: HsmObject[] = [];
   for (const each of candidates) {
-    const actual = await fingerprintKey(hsm, each, hsm.salt, [fingerprint.method]);
+    const actual = await fingerprintKey(hsm, each, salt, [fingerprint.method]);
     if (actual?.value === fingerprint.value) matches.push(each);
   }
   return matches;
