@@ -3,7 +3,7 @@
  * process is called by their names.
  */
 
-import type { KeyRef } from '../keys/key-record.ts';
+import type { KeyRecord, KeyRef } from '../keys/key-record.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { Surroundings } from './twin.ts';
@@ -15,6 +15,7 @@ export type Abilities = TestsLimits &
   CachesKeys &
   EncryptsData &
   HoldsKeks &
+  ReadsSamples &
   CarriesKeys &
   TriesRoutes &
   StaysOpen &
@@ -123,6 +124,29 @@ export interface DataKeyRequest extends Pick<CryptRequest, 'key' | 'iv' | 'aad'>
   readonly algorithm: string;
   /** The encrypted data key for `openDataKey`, and the data key itself for `sealDataKey`. */
   readonly bytes: Uint8Array;
+}
+
+/** The device shows with throw-away keys what it can decrypt. It uses no real key, and keeps no object. */
+interface ReadsSamples {
+  /** Returns one result for each algorithm of the request. Rejects only if the device does not answer. */
+  readSamples(request: SampleRequest): Promise<readonly SampleResult[]>;
+}
+
+/** The throw-away key stands for a key with this type and these restrictions. */
+export interface SampleRequest extends Pick<KeyRecord, 'type' | 'restrictions'> {
+  /** The names that manifests use. */
+  readonly algorithms: readonly string[];
+  /** One of these operations must open the sample. */
+  readonly operations: readonly ('decrypt' | 'unwrap')[];
+  /** The length of the IV of AES-GCM. */
+  readonly ivBytes?: number | undefined;
+}
+
+export interface SampleResult {
+  /** unknown: the device takes no throw-away key, or a call has failed without a reason. */
+  readonly state: 'opened' | 'refused' | 'unknown';
+  /** The call that has failed, with its error. */
+  readonly failure?: string;
 }
 
 /** The device is a folder with wrapped keys. It knows only by receipts which keys the other site has. */
