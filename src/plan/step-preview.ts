@@ -82,6 +82,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
     targets: withBuiltIns(playbook.files, {
       devices,
       isWriting: writer < lastReader,
+      certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),
     }),
     challengedCopies: new ChallengedCopies(devices, ledger),

@@ -23,6 +23,8 @@ export interface FileServices {
   readonly devices: OpenDevices;
   /** Decides whether a retired key has been unused for `days`. The reason is the end of a sentence about the key. */
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
+  /** Returns the folders with the certificates of the successors, for the old device with this serial number. */
+  certificateFolders?(serial: string): readonly string[];
   /** Throws if the run has to stop. */
   requireRunning(): void;
   /** Counts the bytes of a large file while it is re-encrypted. */

@@ -287,8 +287,12 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
   saxes: { homes: ['src/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
   numfmt: { homes: ['src/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
   koffi: {
-    homes: ['src/adapters/pkcs11/native/'],
-    reason: 'an optional package that may only be loaded by the native driver',
+    homes: [
+      'src/adapters/pkcs11/native/',
+      'src/storage/koffi-settings.ts',
+      'src/adapters/files/extended-attributes.ts',
+    ],
+    reason: 'an optional package that only the native driver and the access rights of files need',
   },
   '@photostructure/sqlite': { homes: ['src/storage/'], reason: 'whoever provides SQLite stands behind one interface' },
   'node:sqlite': { homes: ['src/storage/'], reason: 'whoever provides SQLite stands behind one interface' },

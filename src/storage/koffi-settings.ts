@@ -1,0 +1,15 @@
+/** koffi accepts settings only before it has loaded its first library, so all its users must apply the same ones. */
+import type * as Koffi from 'koffi';
+
+/** Asynchronous calls run on a stack of 128 KiB by default, which is too small for some PKCS#11 modules. */
+const ASYNC_STACK_BYTES = 8 * 1024 * 1024;
+/**
+ * The largest values that koffi accepts. A call waits in koffi's queue only if more sessions work than there are
+ * threads.
+ */
+const ASYNC_LIMITS = { resident_async_pools: 32, max_async_calls: 4096 };
+
+export function configureKoffi(koffi: typeof Koffi): void {
+  if (koffi.config().async_stack_size !== ASYNC_STACK_BYTES)
+    koffi.config({ async_stack_size: ASYNC_STACK_BYTES, ...ASYNC_LIMITS });
+}
