@@ -1,9 +1,10 @@
 /** Reads certificates from files, in PEM, DER or PKCS#7, as certificate authorities send them. */
-import { X509Certificate } from 'node:crypto';
+import { hash, X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { certificateFields } from '../formats/certificates/certificate-fields.ts';
 import { type RequestInfo, readRequestInfo, verifiedRequestInfo } from '../formats/certificates/certificate-request.ts';
 import { type CertificateRole, certificateRole } from '../formats/certificates/certificate-role.ts';
+import { whyInvalid } from '../formats/certificates/chain.ts';
 import { certificatesOfPkcs7 } from '../formats/certificates/pkcs7.ts';
 import { pemFrom, readRegularFile } from '../storage/read-file.ts';
 
@@ -18,7 +19,7 @@ export function certificatesIn(file: string): X509Certificate[] {
     throw fail(`cannot be read: ${error instanceof Error ? error.message : String(error)}`, error);
   }
   const text = pemFrom(content);
-  const blocks = [...text.matchAll(/-----BEGIN (?:CERTIFICATE|PKCS7)-----(.*?)-----END/gs)];
+  const blocks = [...text.matchAll(/-----BEGIN (?:CERTIFICATE|PKCS7|CMS|PKCS #7 SIGNED DATA)-----(.*?)-----END/gs)];
   try {
     const all = blocks.flatMap(([, body = '']) => {
       const der = Buffer.from(body, 'base64');
@@ -39,6 +40,14 @@ export function certificatesIn(file: string): X509Certificate[] {
 
 export const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo) < Date.now();
 
+/** The SHA-256 digest in hex, as the lists of devices have it. */
+export const digestOf = ({ fingerprint256 }: X509Certificate): string =>
+  fingerprint256.replaceAll(':', '').toLowerCase();
+
+/** Ends the name of a file that keyferry writes for a moved key. A file with other content gets another name. */
+export const movedEnding = (all: readonly X509Certificate[]): string =>
+  `-${hash('sha256', all.map(digestOf).join()).slice(0, 12)}.pem`;
+
 export const roleOf = ({ raw }: X509Certificate): CertificateRole | undefined => certificateRole(raw);
 
 export const publicKeyIn = ({ raw }: X509Certificate): Uint8Array => certificateFields(raw).publicKey;
@@ -46,6 +55,7 @@ export const publicKeyIn = ({ raw }: X509Certificate): Uint8Array => certificate
 /** Sorts the newest valid certificate first. Two that were issued in the same second differ in their end. */
 export const byAge = (a: X509Certificate, b: X509Certificate): number =>
   Number(hasExpired(a)) - Number(hasExpired(b)) ||
+  Number(whyInvalid(a) !== null) - Number(whyInvalid(b) !== null) ||
   Date.parse(b.validFrom) - Date.parse(a.validFrom) ||
   Date.parse(b.validTo) - Date.parse(a.validTo);
 

@@ -5,14 +5,22 @@
 import { X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { certificateFields } from '../formats/certificates/certificate-fields.ts';
-import { identityOf, readRequestInfo } from '../formats/certificates/certificate-request.ts';
-import { type Certificate, type Certificates, isCertificates, newest } from '../formats/certificates/certificates.ts';
-import { isRoot, issuersOf } from '../formats/certificates/chain.ts';
+import { readRequestInfo } from '../formats/certificates/certificate-request.ts';
+import {
+  type Certificate,
+  type Certificates,
+  isCertificates,
+  nameIn,
+  newest,
+} from '../formats/certificates/certificates.ts';
+import { chainEnds, isRoot, isSignedBy, issuersOf, whyInvalid } from '../formats/certificates/chain.ts';
 import { changesIn, type Expected } from '../formats/certificates/compare-certificate.ts';
+import { type Comparable, distinguishedName } from '../formats/certificates/names.ts';
 import type { CertificateChange } from '../keys/certificate-changes.ts';
 import type { KeyRef } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
 import type { BoundDevice } from './adapter.ts';
+import { byAge, hasExpired } from './certificate-files.ts';
 
 export type { Certificates };
 
@@ -25,10 +33,104 @@ export async function certificatesOfKey({ device }: BoundDevice, key: KeyRef): P
   throw new KeyferryError('device-refused', `${key.device} does not show the certificates of a key.`);
 }
 
-/** Returns null if the old key has no certificate. */
-export function requestLike(old: Certificates): Expected | null {
-  const der = newest(old)?.der;
-  return der === undefined ? null : { ...identityOf(der), issuer: certificateFields(der).issuer };
+/** Something that a new certificate must answer: a certificate of the old key, or else the CSR. */
+export type Demand = X509Certificate | Request;
+
+export const parsed = ({ der }: Certificate): X509Certificate => new X509Certificate(der);
+
+export const withIssuers = ({ certificates, issuers = [] }: Certificates): readonly Certificate[] => [
+  ...certificates,
+  ...issuers,
+];
+
+/**
+ * Returns the old certificates that each need a new one. The CSR follows the newest one, so that comes first. The
+ * others count while they are valid, unless a newer one has renewed them.
+ */
+export function certificatesToReplace(old: Certificates): readonly X509Certificate[] {
+  const first = newest(old);
+  if (first === undefined) return [];
+  const demands = [parsed(first)];
+  const known = withIssuers(old).map(parsed);
+  // Some programs store a whole chain under the id of its key.
+  for (const certificate of chainEnds(old.certificates.map(parsed)).sort(byAge))
+    if (!hasExpired(certificate) && !demands.some((newer) => hasRenewed(newer, certificate, known)))
+      demands.push(certificate);
+  return demands;
+}
+
+export function oldInWords({ raw, issuer }: X509Certificate): string {
+  return `the certificate of "${nameIn({ der: raw })}" from "${issuer?.split('\n').toReversed().join(', ')}"`;
+}
+
+/** A renewal keeps the issuer and the names. */
+function hasRenewed(newer: X509Certificate, older: X509Certificate, known: readonly X509Certificate[]): boolean {
+  if (newer.raw.equals(older.raw)) return true;
+  if (isRoot(newer) && !isRoot(older)) return false;
+  return judgeCertificate(newer, older, known).every(({ name }) => ['uses', 'restrictions', 'validity'].includes(name));
+}
+
+/**
+ * The one judgement of a successor's certificate, whether it is in a file or on a device. Returns everything for which
+ * a verifier of the old certificate could refuse it. `known` are the certificates among which issuers are looked for.
+ */
+export function judgeCertificate(
+  certificate: X509Certificate,
+  demand: Demand,
+  known: readonly X509Certificate[],
+): readonly CertificateChange[] {
+  try {
+    return [...differences(certificate, demand, known), ...invalidLinks(certificate, known)];
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    return [{ name: 'unknown', text: 'cannot be compared, because a name in it is malformed' }];
+  }
+}
+
+function differences(
+  certificate: X509Certificate,
+  demand: Demand,
+  known: readonly X509Certificate[],
+): readonly CertificateChange[] {
+  if (demand === 'none') return [];
+  if (demand === 'unknown') return [{ name: 'unknown', text: 'cannot be compared, because its request is missing' }];
+  if (!(demand instanceof X509Certificate)) return changesIn(certificate.raw, demand);
+  return [...changesIn(certificate.raw, certificateFields(demand.raw)), ...otherIssuerKey(certificate, demand, known)];
+}
+
+const issuerOf = ({ raw }: X509Certificate): Comparable => distinguishedName(certificateFields(raw).issuer);
+
+/** Anybody can give a CA the name of another one. The old issuer is the one whose key verifies the old certificate. */
+function otherIssuerKey(
+  certificate: X509Certificate,
+  old: X509Certificate,
+  known: readonly X509Certificate[],
+): readonly CertificateChange[] {
+  const { form, words } = issuerOf(old);
+  if (isRoot(old) || isRoot(certificate) || issuerOf(certificate).form !== form) return [];
+  const issuer = known.find((each) => isSignedBy(old, each));
+  if (issuer === undefined || isSignedBy(certificate, issuer)) return [];
+  return [
+    { name: 'issuer-key', text: `names the issuer "${words}", but is not signed with the key that signed the old one` },
+  ];
+}
+
+export function invalidLinks(
+  certificate: X509Certificate,
+  known: readonly X509Certificate[],
+): readonly CertificateChange[] {
+  const own = whyInvalid(certificate);
+  if (own !== null) return [{ name: 'validity', text: own }];
+  // A root ends the chain, even if another root has certified it too.
+  const rootsFirst = known.toSorted((one, other) => Number(isRoot(other)) - Number(isRoot(one)));
+  for (const issuer of isRoot(certificate) ? [] : issuersOf(certificate, rootsFirst)) {
+    const why = whyInvalid(issuer);
+    if (why !== null)
+      return [
+        { name: 'validity', text: `depends on the certificate of "${nameIn({ der: issuer.raw })}", which ${why}` },
+      ];
+  }
+  return [];
 }
 
 /** `info` is the signed part of a CSR in base64, as a journal has it. Returns null if it is for another key. */
@@ -36,17 +138,6 @@ export function recordedRequest(info: string | undefined, publicKeySha256: strin
   if (info === undefined) return null;
   const request = readRequestInfo(Buffer.from(info, 'base64'));
   return spkiSha256(request.spki) === publicKeySha256 ? request : null;
-}
-
-export function changesAgainst({ raw }: X509Certificate, request: Request): readonly CertificateChange[] {
-  if (request === 'none') return [];
-  if (request === 'unknown') return [{ name: 'unknown', text: 'cannot be compared, because its request is missing' }];
-  try {
-    return changesIn(raw, request);
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
-    return [{ name: 'unknown', text: 'cannot be compared, because a name in it is malformed' }];
-  }
 }
 
 /** The argument `like` of store-certificate has this as JSON. */
@@ -61,10 +152,14 @@ export interface Inheritance {
 }
 
 /** `replacedLabel` is the label of the old key (hex) if a list gives its successor a new one. */
-export function inheritanceOf(certificate: X509Certificate, old: Certificates, replacedLabel?: string): string {
-  const own = newest(old);
-  const all = [...old.certificates, ...(old.issuers ?? [])];
-  const parsed = ({ der }: Certificate): X509Certificate => new X509Certificate(der);
+export function inheritanceOf(
+  certificate: X509Certificate,
+  demand: Demand,
+  old: Certificates,
+  replacedLabel?: string,
+): string {
+  const own = old.certificates.find(({ der }) => demand instanceof X509Certificate && demand.raw.equals(der));
+  const all = withIssuers(old);
   const chain = own === undefined ? [] : issuersOf(parsed(own), all.map(parsed));
   const inheritance: Inheritance = {
     fingerprint: certificate.fingerprint256,

@@ -1,6 +1,6 @@
 /**
  * Reads and writes DER (X.690 §8.1), as far as certificates and CSRs need it. Elements stay bytes, so
- * copies are exact.
+ * copies are exact. It also reads the indefinite lengths of BER, which some CAs write in PKCS#7.
  */
 
 export const TAG = {
@@ -35,11 +35,29 @@ export function derInteger(bytes: Uint8Array): Uint8Array {
   return derElement(TAG.INTEGER, ...(isNegative ? [Uint8Array.of(0)] : []), digits);
 }
 
+/** In place of a length, this byte says that two zero bytes end the content (X.690 §8.1.3.6). */
+const INDEFINITE = 0x80;
+const END_MARK_BYTES = 2;
+
+/** Returns the position after the first element. It has no recursion, because a file can nest to any depth. */
+function endOf(der: Uint8Array): number {
+  let [at, depth] = [0, 0];
+  do {
+    const isIndefinite = der[at + 1] === INDEFINITE;
+    if (isIndefinite) depth += 1;
+    else if (der[at] === 0 && der[at + 1] === 0) depth -= 1;
+    const { start, end } = bodyOf(der.subarray(at));
+    at += isIndefinite ? start : end;
+  } while (depth > 0 && at < der.length);
+  return at;
+}
+
 /** Returns the elements inside an element, each with its tag and length. */
 export function elementsOf(der: Uint8Array): Uint8Array[] {
   const elements: Uint8Array[] = [];
-  for (let at = bodyOf(der).start; at < der.length; ) {
-    const { end } = bodyOf(der.subarray(at));
+  const limit = der[1] === INDEFINITE ? endOf(der) - END_MARK_BYTES : der.length;
+  for (let at = bodyOf(der).start; at < limit; ) {
+    const end = endOf(der.subarray(at));
     elements.push(der.subarray(at, at + end));
     at += end;
   }

@@ -36,6 +36,7 @@ import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
+import type { TrustRecord } from './trust-record.ts';
 import type { UsageRecord } from './usage-record.ts';
 
 /** A device whose keys runs or checks have read. */
@@ -93,6 +94,8 @@ export class Ledger {
   refresh = (): Promise<void> => Promise.resolve();
   /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
   keysSince: (reading: Reading, keys: readonly KeyRecord[]) => Promise<readonly KeyRecord[]> = async () => [];
+  /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
+  bindTrust: TrustRecord['bind'] = async () => true;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
   readUsage: (device: KeyDevice) => Promise<UsageRecord | null> = async () => null;
   /** The names that each device has had in devices files, by its serial number. */

@@ -2,7 +2,7 @@
 
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
-import { expiryIn, isAmbiguousTrust, lacksStatement } from '../plan-model/causes.ts';
+import { expiryIn, isVoidTrust, lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, isCleared } from './gate/findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
@@ -148,7 +148,7 @@ function addResult(
   const isTrustOpen = finding === 'open-trust';
   if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
     entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
-  if (isTrustOpen && isAmbiguousTrust(reason)) entry.hasAmbiguousName = true;
+  if (isTrustOpen && isVoidTrust(reason)) entry.hasAmbiguousName = true;
   const expiresAt = finding === 'expiring' || finding === 'service-need' ? expiryIn(reason) : undefined;
   if (expiresAt !== undefined) entry.expiresAt = expiresAt;
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);

@@ -1,7 +1,7 @@
 /** Decides which stages a migration has, and which keys, objects and files go to each. */
 
 import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
 import { keys as counted } from '../encoding/quantities.ts';
@@ -220,7 +220,7 @@ async function keyStages(
 }
 
 function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly KeyRecord[]): string | undefined {
-  if (name === 'move') return ignoredInputsNote(work, playbook);
+  if (name === 'move') return ignoredInputsNote(work, playbook) ?? certificatesNote(work, keys);
   return name === 'replace' ? macNote(keys) : undefined;
 }
 
@@ -236,6 +236,13 @@ function ignoredInputsNote(work: OpenMigration, { name, inputs }: Playbook): str
   const ignored = KMS_KEY_INPUTS.filter((input) => Object.hasOwn(given, input) && !Object.hasOwn(inputs, input));
   if (ignored.length === 0 || !isKind(work.to, 'kms')) return undefined;
   return `The playbook ${name} does not declare these inputs, so they have no effect on its keys: ${ignored.join(', ')}.`;
+}
+
+function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): string | undefined {
+  if (givenInputs(work).without_certificates !== 'true' || !keys.some((key) => key.class === 'private'))
+    return undefined;
+  const { to, certificates } = work.migration;
+  return `The keys move without their certificates. Those that ${to} cannot store are written into the folder ${basename(certificates)}.`;
 }
 
 function macNote(keys: readonly KeyRecord[]): string | undefined {

@@ -2,12 +2,19 @@
  * Prepares the stage that stores certificates. Its playbook knows only the new device, so this file compares each
  * certificate with its request beforehand, and tells the stage what the certificate inherits from the old one.
  */
-import type { BoundDevice } from '../device/adapter.ts';
+import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { certificatesOfKey, inheritanceOf } from '../device/returned-certificates.ts';
+import { inheritanceOf } from '../device/returned-certificates.ts';
+import { chainEnds } from '../formats/certificates/chain.ts';
 import { changesInWords } from '../keys/certificate-changes.ts';
 import { type NewName, renamed } from '../keys/key-record.ts';
-import { CertificateFolder, type JudgedFile, type Replacement } from '../ledger/gate/certificate-folder.ts';
+import {
+  type Answered,
+  bestFirst,
+  CertificateFolder,
+  type Judged,
+  type Replacement,
+} from '../ledger/gate/certificate-folder.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { JudgedCertificate } from '../plan/plan-items.ts';
@@ -32,18 +39,29 @@ export async function judgeCertificates(work: Work, inputs: Readonly<Record<stri
   const open = await deviceOpener(caller, { options });
   const judgements: Judgements = new Map();
 
+  for (const path of folder.ofMovedKeys) judgements.set(path, { skip: 'it keeps the certificates of a moved key' });
+
   const judge = async (replacement: Renaming): Promise<void> => {
-    const answers = await folder
-      .answersFor(replacement, { inputs, requests: migration.requests })
-      .catch(onCode('key-not-found', null));
-    if (answers === null) return;
     const { old, newName, to, successor } = replacement;
-    const stored = await certificatesOfKey(to, refOn(to, successor));
+    if ((await folder.filesOf(to.bound, successor).catch(onCode('key-not-found', []))).length === 0) return;
+    const { demands, oldCertificates } = await folder.judge(replacement, { inputs, requests: migration.requests });
     const replacedLabel = newName?.label === undefined ? undefined : old.label;
-    for (const file of answers.files) {
-      const isStored = stored.certificates.some(({ der }) => file.certificate.raw.equals(der));
-      const skip = isStored ? undefined : whyNotStored(file, answers.files);
-      const like = inheritanceOf(file.certificate, answers.oldCertificates, replacedLabel);
+    let isPlaceTaken = false;
+    for (const { file, answer, answered } of bestOfEachFile(demands)) {
+      // A file with a chain can have the certificates of two successors. It is meant for the one at its end.
+      if (judgements.has(file.path) && !chainEnds(file.all).includes(file.certificate)) continue;
+      let skip = answer.isStored ? undefined : whyNotStored(answer, answered.answers);
+      // Other devices keep one certificate for a key, and two files would be stored there at the same time.
+      if (
+        skip === undefined &&
+        !isKind(to.bound.settings, 'pkcs11') &&
+        (await folder.roomFor(to.bound, file)) === 'free'
+      ) {
+        if (isPlaceTaken)
+          skip = `${migration.to} stores one certificate for a key; give this file to your applications`;
+        isPlaceTaken = true;
+      }
+      const like = inheritanceOf(file.certificate, answered.demand, oldCertificates, replacedLabel);
       judgements.set(file.path, skip === undefined ? { like } : { skip });
     }
   };
@@ -59,10 +77,28 @@ export async function judgeCertificates(work: Work, inputs: Readonly<Record<stri
   return judgements;
 }
 
-function whyNotStored({ refused, changes }: JudgedFile, all: readonly JudgedFile[]): string | undefined {
+interface FileAnswer {
+  readonly file: NonNullable<Judged['file']>;
+  readonly answer: Judged;
+  readonly answered: Answered;
+}
+
+/** Pairs each file with the demand that it answers best. A demand that has a better answer comes last. */
+function bestOfEachFile(demands: readonly Answered[]): readonly FileAnswer[] {
+  const all: FileAnswer[] = [];
+  for (const answered of demands)
+    for (const answer of answered.answers)
+      if (answer.file !== undefined) all.push({ file: answer.file, answer, answered });
+  const rank = ({ answer, answered }: FileAnswer): number =>
+    Number(whyNotStored(answer, answered.answers) !== undefined);
+  all.sort((one, other) => rank(one) - rank(other) || bestFirst(one.answer, other.answer));
+  return all.filter((each) => all.find(({ file }) => file === each.file) === each);
+}
+
+function whyNotStored({ refused, changes }: Judged, all: readonly Judged[]): string | undefined {
   if (refused.length > 0) return `it ${changesInWords(refused)}`;
   const hasBetter = changes.length > 0 && all.some((other) => other.changes.length === 0);
-  return hasBetter ? `it ${changesInWords(changes)}, and another file has a certificate as requested` : undefined;
+  return hasBetter ? `it ${changesInWords(changes)}, and another certificate is as requested` : undefined;
 }
 
 /** If the ledger knows no successor, the key with its name may be adopted later, so its certificate is compared too. */
@@ -84,7 +120,7 @@ async function replacementsOf(from: BoundDevice, to: BoundDevice, ledger: Ledger
           from,
           old: record.locator,
           entry,
-          to,
+          to: index,
           successor: { ...successor, fingerprint: null },
           newName,
         });

@@ -95,7 +95,7 @@ function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {
   const unknown = allowedChanges(inputs).find((name) => sortedChanges([name]).length === 0);
   if (unknown === undefined) return;
   throw new KeyferryError('input-invalid', `allow_changed has no difference ${unknown}; nothing was done.`, {
-    hint: `Choose among: ${CHANGE_NAMES.join(', ')}`,
+    hint: `Choose among: ${CHANGE_NAMES.join(', ')}. To accept one issuer, write issuer: and its common name.`,
   });
 }
 

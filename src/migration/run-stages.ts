@@ -3,8 +3,10 @@ import { mkdir } from 'node:fs/promises';
 import type { Task } from '../standing/tasks.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { RunResult } from '../workflows/engine.ts';
+import type { CheckedObject } from './check/check-device.ts';
 import type { PlannedStages } from './planned-stages.ts';
-import { releaseKeys, runStage, type Stage, type Work } from './stage.ts';
+import type { OpenMigration } from './progress.ts';
+import { givenInputs, releaseKeys, runStage, type Stage, type Work } from './stage.ts';
 
 /** A run has not ended well, or a stage lacks the signatures in `tasks`. */
 interface Stop {
@@ -39,6 +41,13 @@ export async function runStages(
     if (result.exitCode !== 0) return { tasks: [] };
   }
   return null;
+}
+
+/** `open` are the objects of this wave that a check still needs. Returns true if another check may find fewer. */
+export async function keepCertificates(work: OpenMigration, open: readonly CheckedObject[]): Promise<boolean> {
+  if (givenInputs(work).without_certificates !== 'true') return false;
+  const keys = open.flatMap((each) => ('key' in each && each.result.finding === 'lost-certificate' ? each.key : []));
+  return keys.length > 0 && (await (await import('./keep-certificates.ts')).writeCertificates(work, keys));
 }
 
 /** The plan of a blocked stage can suggest a command that writes CSRs into its folder. */

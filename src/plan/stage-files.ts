@@ -13,7 +13,10 @@ export const NO_CERTIFICATE = 'it has no readable certificate';
 
 function mayBeCertificate(path: string): boolean {
   try {
-    return CERTIFICATE_NAME.test(path) || /-----BEGIN (CERTIFICATE|PKCS7)-----/.test(pemFrom(readRegularFile(path)));
+    return (
+      CERTIFICATE_NAME.test(path) ||
+      /-----BEGIN (CERTIFICATE|PKCS7|CMS|PKCS #7 SIGNED DATA)-----/.test(pemFrom(readRegularFile(path)))
+    );
   } catch {
     // The plan names the file among those that it skips.
     return false;

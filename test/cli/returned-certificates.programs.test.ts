@@ -73,13 +73,13 @@ test('a plan file stores no certificate that has changed since it was made', asy
   expect(work(await fixture.migrate(0, 'plan.jsonl'))).toEqual({ certificates: 1 });
 });
 
-test('a lost state directory does not let a changed certificate in, but a plain run stores it', async () => {
+test('a lost state directory does not let a changed certificate in, and it does not count once a plain run stores it', async () => {
   const fixture = await requested('pkcs11');
   issue(fixture, 'certificates/web.pem', '-days 90');
   const { stdout } = await fixture.keyferry('migrate', '--yes', '--json', '--home', 'empty');
   expect(work(JSON.parse(stdout))).toEqual({});
   await fixture.json(0, 'run', 'store-certificates', '--yes', '-i', 'files=certificates/*');
-  expect((await fixture.migrate(0)).check?.canGo).toBe(true);
+  expect(differenceIn(await fixture.migrate(4))).toContain('digitalSignature');
 });
 
 test('allow_changed refuses a name that it does not know', async () => {

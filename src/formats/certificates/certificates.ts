@@ -23,8 +23,10 @@ export const isCertificates = (value: unknown): value is Certificates =>
   (value as { kind?: unknown } | null)?.kind === 'certificates';
 
 /** Names the subject of a certificate in messages, for example `CN=shop.example, O=Example`. */
-export const nameIn = ({ der }: Pick<Certificate, 'der'>): string =>
-  new X509Certificate(der).subject?.split('\n').toReversed().join(', ') || 'nobody';
+export function nameIn({ der }: Pick<Certificate, 'der'>): string {
+  const { subject, subjectAltName } = new X509Certificate(der);
+  return subject?.split('\n').toReversed().join(', ') || subjectAltName || 'nobody';
+}
 
 /**
  * Returns the certificate that is valid from the latest date. A key keeps its old certificates when it gets a new one.

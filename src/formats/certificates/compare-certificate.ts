@@ -1,12 +1,12 @@
 /**
  * Compares a certificate that has come back from a CA with its request. The serial number, the validity, encodings,
- * order, additional names and stricter limits are no differences.
+ * the order of lists, additional names and stricter limits are no differences.
  */
 import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
-import type { CertificateChange, ChangeName } from '../../keys/certificate-changes.ts';
+import { type CertificateChange, type ChangeName, namedIssuer } from '../../keys/certificate-changes.ts';
 import { certificateFields } from './certificate-fields.ts';
 import type { RequestedIdentity } from './certificate-request.ts';
-import { COPIED, dottedOid, type Extension, hexOf, readExtension } from './extensions.ts';
+import { COPIED, dottedOid, type Extension, extensionName, hexOf, isForeign, readExtension } from './extensions.ts';
 import { alternativeName, type Comparable, distinguishedName } from './names.ts';
 
 export interface Expected extends RequestedIdentity {
@@ -34,13 +34,21 @@ export function changesIn(certificate: Uint8Array, expected: Expected): readonly
   if (subject.form !== askedSubject.form)
     add('subject', `has the subject "${subject.words}" instead of "${askedSubject.words}"`);
   if (needsSameIssuer && issuer.form !== askedIssuer.form)
-    add('issuer', `has the issuer "${issuer.words}" instead of "${askedIssuer.words}"`);
+    add(
+      namedIssuer(issuer.commonName ?? issuer.words),
+      `has the issuer "${issuer.words}" instead of "${askedIssuer.words}"`,
+    );
   const names = missing(namesIn(asked), namesIn(given));
   if (names.length > 0) add('names', `lacks the ${names.length === 1 ? 'name' : 'names'} ${names.join(', ')}`);
   const uses = missing(usesIn(asked), usesIn(given));
   if (uses.length > 0) add('uses', `lacks the ${uses.length === 1 ? 'use' : 'uses'} ${uses.join(', ')}`);
+  const purposes = gainedPurposes(asked, given);
+  if (purposes.length > 0) add('uses', `adds ${purposes.join(', ')} to a critical list of purposes`);
   const restrictions = lostRestrictions(asked, given);
   if (restrictions.length > 0) add('restrictions', `lacks or changes the requested ${restrictions.join(', ')}`);
+  // A verifier refuses a certificate with a critical extension that it does not know (RFC 5280 §4.2).
+  for (const name of criticalOnlyIn(given, asked))
+    add('restrictions', `has the critical extension ${name}, which was not requested`);
   // OpenSSL marks a self-signed certificate as a CA by default.
   const mustBeLeaf = !isAuthority(asked) && (asked.has(COPIED['basic constraints']) || !isSelfSigned);
   if (mustBeLeaf && isAuthority(given)) add('restrictions', 'is a CA certificate, which was not requested');
@@ -87,12 +95,27 @@ function usesIn(extensions: Extensions): readonly Comparable[] {
   const usage = extensions.get(COPIED['key usage']);
   const bits = usage === undefined ? [] : contentOf(usage.value).subarray(1);
   const uses = KEY_USAGES.filter((_, bit) => ((bits[bit >> 3] ?? 0) & (0x80 >> (bit % 8))) !== 0);
-  for (const purpose of partsOf(extensions, 'extended key usage')) {
-    const oid = dottedOid(hexOf(contentOf(purpose)));
-    uses.push(PURPOSES[oid] ?? oid);
-  }
+  uses.push(...purposesIn(extensions));
   if (isAuthority(extensions)) uses.push('CA');
   return uses.map((use) => ({ form: use, words: use }));
+}
+
+function purposesIn(extensions: Extensions): readonly string[] {
+  const oids = partsOf(extensions, 'extended key usage').map((purpose) => dottedOid(hexOf(contentOf(purpose))));
+  return oids.map((oid) => PURPOSES[oid] ?? oid);
+}
+
+/** For example, the certificate of a time-stamping authority must have no second purpose (RFC 3161 §2.3). */
+function gainedPurposes(asked: Extensions, given: Extensions): readonly string[] {
+  if (asked.get(COPIED['extended key usage'])?.isCritical !== true) return [];
+  const before = purposesIn(asked);
+  return purposesIn(given).filter((purpose) => !before.includes(purpose));
+}
+
+/** Names the extensions that keyferry does not interpret, and that are critical only in `one`. */
+function criticalOnlyIn(one: Extensions, other: Extensions): readonly string[] {
+  const critical = [...one.values()].filter(({ type, isCritical }) => isCritical && isForeign(type));
+  return critical.filter(({ type }) => other.get(type)?.isCritical !== true).map(({ type }) => extensionName(type));
 }
 
 function isAuthority(extensions: Extensions): boolean {
@@ -164,6 +187,10 @@ function lostRestrictions(asked: Extensions, given: Extensions): readonly string
     if (now === undefined || !keeps(before.value, now.value)) lost.push(name);
     else if (before.isCritical && !now.isCritical) lost.push(`critical flag of the ${name}`);
   }
+  for (const name of ['key usage', 'extended key usage', 'alternative names', 'basic constraints'] as const)
+    if (asked.get(COPIED[name])?.isCritical && given.get(COPIED[name])?.isCritical === false)
+      lost.push(`critical flag of the ${name}`);
+  lost.push(...criticalOnlyIn(asked, given).map((name) => `critical extension ${name}`));
   const [before, now] = [asked, given].map((extensions) => extensions.get(COPIED['basic constraints'])?.value);
   if (before && now && isAuthority(given) && !keepsLimit(before, now, TAG.INTEGER)) lost.push('path length');
   return lost;

@@ -3,7 +3,8 @@ import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
 
 /**
  * A CSR copies these extensions. The values are the contents of their object identifiers, in hex. Sources: RFC 5280
- * §4.2.1, RFC 7633 for TLS features, and RFC 3779 for IP addresses and AS numbers.
+ * §4.2.1, RFC 7633 for TLS features, and RFC 3779 for IP addresses and AS numbers. An enterprise CA of Microsoft refuses a
+ * request that names no template (MS-WCCE §3.2.2.6.2.1.4.1).
  */
 export const COPIED = {
   'key usage': '551d0f',
@@ -18,6 +19,8 @@ export const COPIED = {
   'TLS features': '2b06010505070118',
   'IP address blocks': '2b06010505070107',
   'AS numbers': '2b06010505070108',
+  'template name': '2b0601040182371402',
+  template: '2b0601040182371507',
 } as const;
 
 /** A new certificate gets its own values for these extensions, so nobody misses them in a CSR. */
@@ -64,13 +67,19 @@ export function isCopied(der: Uint8Array): boolean {
   return Object.values(COPIED).some((each) => each === type);
 }
 
+export const extensionName = (type: string): string => OTHER_NAMES[type] ?? dottedOid(type);
+
+/** True for an extension that keyferry neither copies nor leaves to the issuer. */
+export const isForeign = (type: string): boolean =>
+  !OF_ISSUER_OR_KEY.includes(type) && !Object.values(COPIED).some((each) => each === type);
+
 /** Names the extensions that a CSR leaves out although they may say something about the subject. */
 export function leftOutExtensions(extensions: readonly Uint8Array[]): readonly string[] {
   const names: string[] = [];
   for (const der of extensions) {
     const { type, isCritical } = readExtension(der);
-    if (isCopied(der) || OF_ISSUER_OR_KEY.includes(type)) continue;
-    const name = OTHER_NAMES[type] ?? dottedOid(type);
+    if (!isForeign(type)) continue;
+    const name = extensionName(type);
     names.push(isCritical ? `${name} (critical)` : name);
   }
   return names;

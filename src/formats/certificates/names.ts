@@ -27,19 +27,31 @@ function textOf(der: Uint8Array): string {
 /** A file from outside must not send control characters to a terminal. */
 const printable = (text: string): string => text.replaceAll(/[\p{Cc}\p{Cf}]/gu, '?');
 
-/** Reads an X.501 name. Case and repeated spaces do not count (RFC 5280 §7.1), and CAs sort the attributes anew. */
-export function distinguishedName(der: Uint8Array): Comparable {
-  const forms: string[] = [];
-  const words: string[] = [];
-  for (const attribute of elementsOf(der).flatMap(elementsOf)) {
-    const [oid = attribute, value = attribute] = elementsOf(attribute);
-    const type = hexOf(contentOf(oid));
-    const name = Object.keys(NAME_TYPES).find((each) => NAME_TYPES[each]?.[0] === type) ?? dottedOid(type);
-    const text = textOf(value);
-    forms.push(`${type}=${text.normalize('NFKC').toLowerCase().trim().replaceAll(/\s+/g, ' ')}`);
-    words.unshift(`${name}=${printable(text)}`);
-  }
-  return { form: JSON.stringify(forms.sort()), words: words.join(', ') || 'empty' };
+/**
+ * Reads an X.501 name. Case and repeated spaces do not count. The order of its parts counts, except among the
+ * attributes of one part (RFC 5280 §7.1).
+ */
+export function distinguishedName(der: Uint8Array): Comparable & { readonly commonName: string | undefined } {
+  const parts = elementsOf(der).map((part) => elementsOf(part).map(attributeIn));
+  const attributes = parts.flat().reverse();
+  return {
+    form: JSON.stringify(parts.map((part) => part.map(({ form }) => form).sort())),
+    words:
+      parts
+        .map((part) => part.map(({ words }) => words).join('+'))
+        .reverse()
+        .join(', ') || 'empty',
+    commonName: attributes.find(({ name }) => name === 'CN')?.text,
+  };
+}
+
+function attributeIn(attribute: Uint8Array): Comparable & Readonly<Record<'name' | 'text', string>> {
+  const [oid = attribute, value = attribute] = elementsOf(attribute);
+  const type = hexOf(contentOf(oid));
+  const name = Object.keys(NAME_TYPES).find((each) => NAME_TYPES[each]?.[0] === type) ?? dottedOid(type);
+  const text = textOf(value);
+  const form = `${type}=${text.normalize('NFKC').toLowerCase().trim().replaceAll(/\s+/g, ' ')}`;
+  return { name, text, form, words: `${name}=${printable(text)}` };
 }
 
 /** Reads a GeneralName (RFC 5280 §4.2.1.6). */

@@ -7,7 +7,7 @@ const CERTIFICATES = 0xa0;
 
 /**
  * Returns the certificates in a PKCS#7 file, for example a `.p7b` of Windows (RFC 5652 §5.1), or null if the bytes are
- * something else.
+ * something else. Attribute certificates have other tags, and are left out.
  */
 export function certificatesOfPkcs7(der: Uint8Array): readonly Uint8Array[] | null {
   const [type, content] = der[0] === TAG.SEQUENCE ? elementsOf(der) : [];
@@ -15,5 +15,6 @@ export function certificatesOfPkcs7(der: Uint8Array): readonly Uint8Array[] | nu
   return elementsOf(content)
     .flatMap(elementsOf)
     .filter(([tag]) => tag === CERTIFICATES)
-    .flatMap(elementsOf);
+    .flatMap(elementsOf)
+    .filter(([tag]) => tag === TAG.SEQUENCE);
 }

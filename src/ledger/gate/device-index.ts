@@ -123,16 +123,14 @@ export class DeviceIndex {
   }
 
   async hasCertificate({ digest }: OtherObject): Promise<boolean> {
-    return (await this.#certificates()).digests.has(digest);
+    return digest !== null && (await this.#certificates()).digests.has(digest);
   }
 
-  /** True if a certificate has the public key of this private key. */
-  async isCertified(key: Locator, material?: Material): Promise<boolean> {
+  /** Returns the certificates that have the public key of this private key. */
+  async certificatesWithKeyOf(key: Locator): Promise<readonly OtherObject[]> {
     const { byPublicKey } = await this.#certificates();
-    return (
-      byPublicKey.size > 0 &&
-      byPublicKey.has(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key, material))))
-    );
+    if (byPublicKey.size === 0) return [];
+    return byPublicKey.get(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key)))) ?? [];
   }
 
   /**

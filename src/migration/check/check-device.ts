@@ -118,7 +118,12 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   for (const other of lone.some(({ digest }) => digest !== null) ? holders.toReversed() : [])
     for (const object of (await listOf(other)) ?? [])
       if (object.digest !== null) elsewhere.set(contentOf(object), other);
-  const judgeObject = (object: OtherObject) => check.judgeObject(object, elsewhere.get(contentOf(object)));
+  // The issuers of a moved key stand alone once that key is destroyed.
+  const hasIssuers = lone.some((object) => object.kind === 'certificate' && !elsewhere.has(contentOf(object)));
+  const job = hasIssuers ? await import('../../ledger/gate/certificate-folder.ts') : undefined;
+  const fileOf = await job?.keptCertificates(ledger.choicesOf(serial));
+  const judgeObject = (object: OtherObject) =>
+    check.judgeObject(object, elsewhere.get(contentOf(object)), fileOf?.(object));
   for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
     onProgress(objects.push(object), total + lone.length);
   const isComplete = isWholeList(listed);
@@ -299,7 +304,7 @@ class Check {
     return await this.#decided(result, { object: namedKey(record), earlier, isEarlierAboutOther, contents });
   }
 
-  async judgeObject(listed: OtherObject, holder: BoundDevice | undefined): Promise<CheckedObject> {
+  async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {
     const { owners: _owners, parts: _parts, problem, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
@@ -308,6 +313,8 @@ class Check {
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
       if (object.digest === null)
         return { finding: 'unreadable', reason: problem ?? 'the device does not show its content' };
+      if (holder === undefined && file !== undefined)
+        return { finding: 'same', reason: `the same content is in ${file}` };
       if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };
       if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
       return { finding: 'same', reason: `the same content is on ${holder.settings.name}` };

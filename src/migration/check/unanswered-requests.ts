@@ -26,7 +26,7 @@ export async function unansweredRequests(
     const index = indexes.find(({ bound }) => bound.description.serial === successor?.locator.serial);
     if (successor === undefined || index === undefined) return false;
     const locator = { ...successor.locator, fingerprint: null };
-    if (await index.isCertified(locator)) return false;
+    if ((await index.certificatesWithKeyOf(locator)).length > 0) return false;
     for (const folder of folders) if ((await folder.filesFor(index.bound, locator)).length > 0) return false;
     return true;
   };

@@ -6,6 +6,7 @@ import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
+import type { TrustRecord } from '../../ledger/trust-record.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
 import { loadFileJob } from './file-job.ts';
@@ -43,6 +44,11 @@ export async function knownRuns(
   ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
   ledger.readUsage = async (device) =>
     logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device) : null;
+  let trust: Promise<TrustRecord> | undefined;
+  ledger.bindTrust = async (statement, keys) => {
+    trust ??= import('../../ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));
+    return await (await trust).bind(statement, keys);
+  };
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {

@@ -2,11 +2,11 @@
 import { X509Certificate } from 'node:crypto';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
-import { isRoot, issuersOf } from '../../../formats/certificates/chain.ts';
+import { chainEnds, isRoot, issuersOf } from '../../../formats/certificates/chain.ts';
 import { distinguishedName } from '../../../formats/certificates/names.ts';
 import type { Finding } from '../../adapter.ts';
 import { byAge, certificatesIn, hasExpired } from '../../certificate-files.ts';
-import { type Inheritance, readInheritance } from '../../returned-certificates.ts';
+import { type Inheritance, invalidLinks, readInheritance } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { type Action, actionsOver, block, note } from '../action.ts';
 import { STORE_CERTIFICATE } from '../successor-contract.ts';
@@ -68,18 +68,38 @@ export async function certificateIn<Key>(
     const key = matches.has(name) ? null : await keyWith(spki);
     if (key !== null) matches.set(name, { certificate, key });
   }
-  const [match, other] = matches.values();
+  const old = readInheritance(like);
+  const meant = meantAmong([...matches.values()], all, old);
+  const [match, other] = meant;
   const [first] = all;
   if (match === undefined)
     return `no private key on ${device} belongs to the certificate of ${first === undefined ? 'nobody' : subjectOf(first)}; remove this file from the folder, and have the current CSR signed instead`;
   if (other !== undefined)
-    return `has certificates of ${matches.size} keys on ${device}; write each into a file of its own`;
+    return `has certificates of ${meant.length} keys on ${device}; write each into a file of its own`;
   const { certificate } = match;
   if (hasExpired(certificate)) return `the certificate of ${subjectOf(certificate)} expired on ${dayOf(certificate)}`;
-  const old = readInheritance(like);
+  // A migration has judged the certificate already, and may have the consent to store it.
+  const [invalid] = old === undefined ? invalidLinks(certificate, all) : [];
+  if (invalid !== undefined)
+    return `the certificate of ${subjectOf(certificate)} ${invalid.text}; store it when it and its chain are valid`;
   if (old !== undefined && old.fingerprint !== certificate.fingerprint256)
     return 'has changed since keyferry compared it with its request; repeat keyferry migrate';
   return { ...match, ...chainFor(certificate, all, old), label: old?.label };
+}
+
+/** The key of an issuer can be on the same device. The file is then meant for the key at the end of the chain. */
+function meantAmong<Match extends { readonly certificate: X509Certificate }>(
+  matches: readonly Match[],
+  all: readonly X509Certificate[],
+  old: Inheritance | undefined,
+): readonly Match[] {
+  const ends = chainEnds(
+    matches.map(({ certificate }) => certificate),
+    all,
+  );
+  if (ends.length !== 1) return matches;
+  const compared = matches.filter(({ certificate }) => certificate.fingerprint256 === old?.fingerprint);
+  return compared.length > 0 ? compared : matches.filter(({ certificate }) => ends.includes(certificate));
 }
 
 /** For a certificate that fits its key, and that the device cannot store. In a migration, its file then counts. */
@@ -98,9 +118,10 @@ export const storeNoCertificate = <Connection extends ActingConnection>(
       summary: 'Check that a certificate belongs to a key of the device, which stores no certificates',
       effect: 'read',
     },
-    async preview(connection, { path }) {
+    async preview(connection, { path, like }) {
       const { name = 'the device' } = connection;
-      const found = path === undefined ? null : await certificateIn(path, name, (spki) => keyWith(connection, spki));
+      const found =
+        path === undefined ? null : await certificateIn(path, name, (spki) => keyWith(connection, spki), like);
       return [typeof found === 'string' ? block(found) : staysInFile(`${name} stores no certificates`)];
     },
     perform: (connection) => Promise.reject(connection.fail('capability-missing', 'it stores no certificates.')),

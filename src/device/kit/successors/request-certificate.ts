@@ -26,6 +26,7 @@ import type { LastingArgsOf } from '../../../schema/shape.ts';
 import { readRegularFile } from '../../../storage/read-file.ts';
 import { nameProblem } from '../../../storage/write-file.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
+import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done, note } from '../action.ts';
 import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
@@ -131,6 +132,11 @@ function notesAbout(old: Certificate): readonly Finding[] {
   return [same, note(`its CSR leaves out these extensions, so ask your CA for those that you need: ${names}`)];
 }
 
+function furtherCertificates({ certificates }: Partial<Args>): readonly Finding[] {
+  const further = certificates === undefined ? [] : certificatesToReplace(certificates).slice(1);
+  return further.map((old) => note(`its successor needs a further certificate in place of ${oldInWords(old)}`));
+}
+
 /** Without an old certificate, only the journal keeps the request after people have moved its file. */
 function outputsFor(file: string, { certificates }: Partial<Args>): Outputs {
   if (certificates !== undefined && newest(certificates) !== undefined) return { request: file };
@@ -159,7 +165,7 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       // come from the playbook.
       identityFor(args);
       const old = args.certificates === undefined ? undefined : newest(args.certificates);
-      const asked = old === undefined ? [] : notesAbout(old);
+      const asked = old === undefined ? [] : [...notesAbout(old), ...furtherCertificates(args)];
       return ref === undefined ? asked : [{ level: 'missing', reason: 'its CSR is missing' }, ...asked];
     },
     async perform(connection, { args }) {

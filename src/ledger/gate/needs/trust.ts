@@ -5,18 +5,23 @@
  * |---|---|
  * | only certificates that a CA has issued for an end entity | a new certificate from a CA, or a statement |
  * | a CA certificate, a self-signed one, none, or one that cannot be read | a statement |
+ *
+ * A statement holds only for the old key and the successor for which it has first counted.
  */
-import type { OtherObject } from '../../../device/adapter.ts';
-import type { KeyRecord } from '../../../keys/key-record.ts';
+import type { BoundDevice, OtherObject } from '../../../device/adapter.ts';
+import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
+import { spkiSha256 } from '../../../keys/public-key.ts';
 import { namedKey } from '../../../plan-model/key-list.ts';
+import { onCode, refOn } from '../../../proof/material.ts';
 import type { TrustStatement } from '../../current-migration.ts';
+import type { Said, TrustedKeys } from '../../trust-record.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { hasEverSigned } from '../former-signer.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
 import { hasCopy } from '../way.ts';
 import type { Proof } from '../what-stays.ts';
-import { certificateFiles } from './certificates.ts';
+import { demandsOn, proofOf } from './certificates.ts';
 
 export type SignerKind = 'authority' | 'self-signed' | 'bare' | 'end-entity';
 
@@ -47,12 +52,18 @@ export async function trust(key: GoingKey): Promise<Answer> {
   const kind = signerKind(await own.rolesOf(record.locator, scene.mayUseKeys));
   const certificate = kind === 'end-entity' ? await issuedCertificate(key) : undefined;
   if (certificate !== undefined) return met(certificate);
-  if (question.trust !== undefined) return met(stays.statement(question.trust));
   const statements = scene.ledger.trustIn(namedKey(record));
-  for (const statement of statements)
-    if ((await countKeys(key, statement)) <= 1) return met(stays.statement(statement.text));
+  const fitting: Said[] = question.trust === undefined ? [] : [{ text: question.trust }];
+  for (const statement of statements) if ((await countKeys(key, statement)) <= 1) fitting.push(statement);
+  const current = await currentStatement(key, fitting);
+  if (current !== undefined) return met(stays.statement(current.text));
 
   if (isUnseen(key)) return met(stays.leftToRun());
+  if (fitting.length > 0)
+    return open(
+      'open-trust',
+      `the statement about trust was made for another key or successor; when the verifiers have the present successor, say so in other words ${placeOfStatement(key)}`,
+    );
   const [ambiguous] = statements;
   if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record));
   return open('open-trust', `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
@@ -68,12 +79,45 @@ async function issuedCertificate(key: GoingKey): Promise<Proof | undefined> {
   if (key.way.kind !== 'successor') return undefined;
   const { finding, on, locator } = key.way;
   if (finding !== 'replaced' || locator === undefined) return undefined;
-  const isIssued = (role: OtherObject['role']): boolean => role?.isSelfSigned === false;
-  const roles = await on.rolesOf(locator);
-  if (roles.some(isIssued)) return key.stays.seen(on.bound, 'a certificate that a CA has issued for its successor');
-  if (roles.length > 0) return undefined;
-  const file = (await certificateFiles(key, on, locator)).counting.find(({ role }) => isIssued(role));
-  return file && key.stays.certificateFile(file.path);
+  let proof: Proof | undefined;
+  for (const { words, counting } of await demandsOn(key, on, locator)) {
+    const issued = counting.find(({ role }) => role?.isSelfSigned === false);
+    // Without an old certificate to compare, nothing shows that the verifiers trust this CA.
+    if (issued === undefined || words === undefined) return undefined;
+    proof ??= proofOf(key, on, issued, 'a certificate that a CA has issued for its successor');
+    // Applications find a stored self-signed certificate, and not the file.
+    const stored = issued.isStored ? [] : await on.rolesOf(locator);
+    if (stored.some((role) => role?.isSelfSigned !== false)) return undefined;
+  }
+  return proof;
+}
+
+/** Asks about all statements, so that none of them is left over for a later successor. */
+async function currentStatement(key: GoingKey, statements: readonly Said[]): Promise<Said | undefined> {
+  const { scene, question } = key;
+  // Such a plan cannot see the successor, and its run asks again.
+  if (statements.length === 0 || !scene.mayUseKeys || question.expected !== undefined) return statements[0];
+  const keys = await keysOf(key);
+  let current: Said | undefined;
+  for (const statement of statements) if (await scene.ledger.bindTrust(statement, keys)) current ??= statement;
+  return current;
+}
+
+async function keysOf({ old, way }: GoingKey): Promise<TrustedKeys> {
+  const { locator, versions } = old.record;
+  const found =
+    way.kind === 'successor' && way.locator ? await publicKeyOf(way.on.bound, refOn(way.on.bound, way.locator)) : null;
+  const successor = { name: old.entry?.successor?.by.run ?? '', publicKey: found };
+  // The oldest version stands for a key with versions, and changes when versions are trimmed.
+  if (versions !== undefined)
+    return { old: { name: `${locator.serial}/${locator.label}`, publicKey: null }, successor };
+  const name = `${locator.serial}/${locator.label}/${locator.id}`;
+  return { old: { name, publicKey: await publicKeyOf(old.bound, old.ref) }, successor };
+}
+
+/** Some keys show their public key only by a signature, which they cannot make once they are switched off. */
+function publicKeyOf({ device }: BoundDevice, key: KeyRef): Promise<string | null> {
+  return device.publicKey(key).then(spkiSha256, onCode('capability-missing', null));
 }
 
 /** Thousands of keys can share a label, so the keys that a statement fits are counted once on each device. */

@@ -60,7 +60,7 @@ function certificate(changes: Fields = {}): Uint8Array {
 
 function differences(answer: Fields, before: Fields = {}): readonly string[] {
   const old = certificate(before);
-  const changes = changesIn(certificate(answer), { ...identityOf(old), issuer: certificateFields(old).issuer });
+  const changes = changesIn(certificate(answer), certificateFields(old));
   return changes.map(({ name, text }) => `${name}: ${text}`);
 }
 
@@ -79,12 +79,16 @@ it('a CSR copies each restriction exactly, and names only what neither the issue
 
 it.each<readonly [Fields, RegExp]>([
   [{ subject: '/CN=Shop' }, /^subject: .*"CN=Shop" instead of "CN=Shop, O=Example"/],
-  [{ issuer: 'two' }, /^issuer: .*"CN=two" instead of "CN=one"/],
+  [{ issuer: 'two' }, /^issuer:two: .*"CN=two" instead of "CN=one"/],
+  [{ subject: '/CN=Shop/O=Example' }, /^subject: .*"O=Example, CN=Shop" instead of "CN=Shop, O=Example"/],
+  [{ keyUsage: 'digitalSignature,keyCertSign' }, /^restrictions: .* critical flag of the key usage$/],
+  [{ basicConstraints: 'CA:TRUE,pathlen:1' }, /^restrictions: .* critical flag of the basic constraints$/],
+  [{ '1.2.3.7': 'critical,DER:0500' }, /^restrictions: has the critical extension 1.2.3.7/],
   [{ subjectAltName: null }, /^names: lacks the names shop.example, 192.0.2.1$/],
-  [{ keyUsage: 'keyCertSign' }, /^uses: .* digitalSignature$/],
+  [{ keyUsage: 'critical,keyCertSign' }, /^uses: .* digitalSignature$/],
   [{ extendedKeyUsage: 'clientAuth' }, /^uses: .* serverAuth$/],
-  [{ basicConstraints: 'CA:FALSE' }, /^uses: .* CA$/],
-  [{ basicConstraints: 'CA:TRUE' }, /^restrictions: .* path length$/],
+  [{ basicConstraints: 'critical,CA:FALSE' }, /^uses: .* CA$/],
+  [{ basicConstraints: 'critical,CA:TRUE' }, /^restrictions: .* path length$/],
   [{ nameConstraints: 'critical,permitted;DNS:a.example,permitted;DNS:b.example' }, /requested name constraints$/],
   [{ nameConstraints: `${OLD.nameConstraints},permitted;DNS:c.example` }, /requested name constraints$/],
   [{ certificatePolicies: '1.2.3.9' }, /^restrictions: .* certificate policies$/],
@@ -100,9 +104,24 @@ it('the right to be a CA is a difference if nobody has asked for it', () => {
   expect(differences({}, { basicConstraints: 'CA:FALSE' })).toEqual([expect.stringMatching(/^restrictions: is a CA/)]);
 });
 
-it('order, case, additional names and stricter limits are no differences', () => {
+it.each([
+  ['timeStamping', /^restrictions: .* critical flag of the extended key usage$/],
+  ['critical,timeStamping,codeSigning', /^uses: adds codeSigning/],
+])('%s does not replace a critical list of purposes', (extendedKeyUsage, difference) => {
+  expect(differences({ extendedKeyUsage }, { extendedKeyUsage: 'critical,timeStamping' })).toEqual([
+    expect.stringMatching(difference),
+  ]);
+});
+
+it("a CSR names Microsoft's template, and the answer may have a newer one", () => {
+  const template = { '1.3.6.1.4.1.311.20.2': 'DER:1e020041', '1.3.6.1.4.1.311.21.7': 'DER:300706022a03020164' };
+  expect(identityOf(certificate(template)).extensions).toHaveLength(identityOf(certificate()).extensions.length + 2);
+  expect(differences({ '1.3.6.1.4.1.311.21.7': 'DER:300706022a03020165' }, template)).toEqual([]);
+});
+
+it('the order of lists, case, additional names and stricter limits are no differences', () => {
   const answer = {
-    subject: '/CN=SHOP/O=Example',
+    subject: '/O=Example/CN=SHOP',
     subjectAltName: 'IP:192.0.2.1,DNS:www.shop.example,DNS:Shop.Example',
     basicConstraints: 'critical,CA:TRUE,pathlen:0',
     nameConstraints: 'critical,permitted;DNS:b.example,permitted;DNS:a.example,excluded;DNS:x.a.example',
