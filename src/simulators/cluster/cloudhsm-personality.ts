@@ -1,28 +1,40 @@
 /**
  * Describes what the PKCS#11 library of AWS CloudHSM (Client SDK 5) can do: mechanisms, default attributes and key
  * limits. Where no source gives the vendor's return value, the simulator uses the closest one in the standard.
+ * "Cakeys" is a third party's measurement of hsm2m.medium clusters with SDK 5.18 (github.com/Princemachiavelli/cakeys,
+ * profiles/modules/aws-cloudhsm at 6d4beab9).
  */
 import { CLOUDHSM_CKM, CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
-import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKF, CKF_MECHANISM, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { USES } from '../pkcs11/attributes.ts';
 import type { PersonalityOptions } from '../pkcs11/driver.ts';
-import { ECDSA_MECHANISMS, type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';
+import {
+  ECDSA_MECHANISMS,
+  type MechanismRow,
+  MORE_MECHANISMS,
+  mechanismsWithout,
+  refusing,
+  vendorAesWrap,
+} from '../pkcs11/mechanism-table.ts';
 import {
   type DefaultRow,
   GENERIC_PERSONALITY,
   type KeyLimit,
   type LackingRow,
   type Personality,
+  type RefusedTemplate,
   SIMULATED_TOKEN,
 } from '../pkcs11/personality.ts';
 
-/** Client SDK 5 supports neither the standard's AES key wrap mechanisms nor wrapping with CBC. */
-const STANDARD_MECHANISMS = mechanismsWithout(
-  CKM.AES_KEY_WRAP,
-  CKM.AES_KEY_WRAP_PAD,
-  CKM.AES_KEY_WRAP_KWP,
-  CKM.AES_CBC_PAD,
-);
+const { ENCRYPT, DECRYPT, SIGN, GENERATE, WRAP, UNWRAP } = CKF_MECHANISM;
+
+const STANDARD_MECHANISMS = [
+  ...mechanismsWithout(CKM.AES_KEY_WRAP_KWP),
+  ...MORE_MECHANISMS.filter(({ operation }) => operation === 'hmac'),
+];
+
+/** The list of Cakeys lacks these mechanisms, which the user guide has in `pkcs11-mechanisms`. */
+const UNLISTED: readonly number[] = [CKM.DES3_CBC, CKM.RSA_X9_31_KEY_PAIR_GEN];
 
 const RSA_BITS = { minKeySize: 2048, maxKeySize: 4096 } as const;
 
@@ -40,14 +52,18 @@ const DATA_BYTES: Readonly<Record<number, number>> = {
 const ownRow = (row: MechanismRow): MechanismRow => {
   if (row.operation === 'rsa-key-pair-gen') return { ...row, ...RSA_BITS };
   const maxDataBytes = DATA_BYTES[row.type];
-  // To encrypt, the real library writes an IV of the HSM into the parameter of CKM_AES_GCM. keyferry's Cryptoki
-  // interface does not return parameters.
-  if (row.type === CKM.AES_GCM) return { ...row, maxDataBytes, flags: CKF_MECHANISM.DECRYPT };
+  // Cakeys: an ordinary encryption with CKM_AES_GCM is refused, because the HSM chooses the IV.
+  if (row.type === CKM.AES_GCM) return refusing({ ...row, maxDataBytes }, ENCRYPT, CKR.MECHANISM_PARAM_INVALID);
+  // Cakeys: the standard's AES key wraps are listed and refused, CBC wraps nothing, and HMACs lack CKF_VERIFY.
+  if (row.type === CKM.AES_KEY_WRAP || row.type === CKM.AES_KEY_WRAP_PAD)
+    return refusing(row, WRAP | UNWRAP, CKR.MECHANISM_INVALID);
+  if (row.type === CKM.AES_CBC_PAD) return { ...row, flags: ENCRYPT | DECRYPT };
+  if (row.operation === 'hmac') return { ...row, flags: SIGN };
   if (maxDataBytes !== undefined) return { ...row, maxDataBytes };
   return row.oaep === undefined ? row : { ...row, oaep: OAEP };
 };
 
-const MECHANISMS: readonly MechanismRow[] = [
+const WORKING_MECHANISMS: readonly MechanismRow[] = [
   ...STANDARD_MECHANISMS.map(ownRow),
   {
     type: CKM.RSA_X9_31_KEY_PAIR_GEN,
@@ -65,15 +81,45 @@ const MECHANISMS: readonly MechanismRow[] = [
   ...ECDSA_MECHANISMS,
 ];
 
+const MECHANISMS = WORKING_MECHANISMS.map(
+  (row): MechanismRow => (UNLISTED.includes(row.type) ? { ...row, isUnlisted: true } : row),
+);
+
 /**
  * User guide, `compliance-dep-notif`: in FIPS mode, triple DES only decrypts, and RSA with the padding of PKCS#1 v1.5
- * only signs. The guide names no return value. ECDH without a KDF is refused too, as in every simulated module.
+ * only signs. Cakeys found the same list of mechanisms in both modes, and has the return values other than
+ * CKR_MECHANISM_INVALID. ECDH without a KDF is refused in both modes, as with the client's default configuration.
  */
-const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.flatMap((row) => {
-  if (row.type === CKM.DES3_KEY_GEN) return [];
-  if (row.type === CKM.DES3_ECB || row.type === CKM.DES3_CBC) return { ...row, flags: CKF_MECHANISM.DECRYPT };
-  return row.type === CKM.RSA_PKCS ? { ...row, flags: row.flags & CKF_MECHANISM.SIGN } : row;
+const FIPS_MECHANISMS = MECHANISMS.map((row): MechanismRow => {
+  switch (row.operation) {
+    case 'des3-key-gen':
+      return refusing(row, GENERATE, CKR.FUNCTION_FAILED);
+    case 'des3-ecb':
+    case 'des3-cbc':
+      return refusing(row, ENCRYPT, CKR.MECHANISM_INVALID);
+    case 'rsa-pkcs':
+      return refusing(
+        refusing(row, DECRYPT, CKR.ENCRYPTED_DATA_INVALID),
+        ENCRYPT | WRAP | UNWRAP,
+        CKR.MECHANISM_INVALID,
+      );
+    case 'ecdsa':
+      // User guide, `ki-all`, since SDK 5.16.
+      return { ...row, weakHashRefusal: CKR.FUNCTION_FAILED };
+    default:
+      return row;
+  }
 });
+
+/** Cakeys, for all rows. */
+const REFUSED_TEMPLATES: readonly RefusedTemplate[] = [
+  { classes: [CKO.DATA], refusal: CKR.TEMPLATE_INCOMPLETE },
+  { classes: [CKO.PUBLIC_KEY], switchesOff: CKA.PRIVATE, refusal: CKR.ATTRIBUTE_VALUE_INVALID },
+  { way: 'unwrap', has: CKA.VALUE_LEN, refusal: CKR.ATTRIBUTE_TYPE_INVALID },
+];
+
+/** Cakeys, with the client's default configuration. */
+const NO_CERTIFICATES: RefusedTemplate = { classes: [CKO.CERTIFICATE], refusal: CKR.FUNCTION_FAILED };
 
 /** User guide, `pkcs11-attributes-interpreting`: a new key has no use, except that a generated secret can sign. */
 const DEFAULTS: readonly DefaultRow[] = [
@@ -144,12 +190,24 @@ export function cloudhsmPersonality(
         userPin: options.pin ?? CLOUDHSM_PIN,
         // The HSM locks a user after more than five wrong passwords.
         maxFailedLogins: 6,
+        // Cakeys, for the sessions and the flag.
         maxSessions: 1024,
+        hiddenFlags: CKF.USER_PIN_INITIALIZED,
       },
     ],
     mechanisms: options.isFips === true ? FIPS_MECHANISMS : MECHANISMS,
     defaults: DEFAULTS,
     lackingAttributes: LACKING_ATTRIBUTES,
+    refusedTemplates: storesCertificates ? REFUSED_TEMPLATES : [...REFUSED_TEMPLATES, NO_CERTIFICATES],
+    // Cakeys: no types for HMAC or Edwards keys, no brainpool curves, and these lengths.
+    moreKeyTypes: [],
+    curves: GENERIC_PERSONALITY.curves?.filter((curve) => !curve.startsWith('brainpool')),
+    rsaBits: {
+      min: RSA_BITS.minKeySize,
+      max: RSA_BITS.maxKeySize,
+      publicRefusal: CKR.ATTRIBUTE_VALUE_INVALID,
+      privateRefusal: CKR.FUNCTION_FAILED,
+    },
     // User guide, `modify-attr`. The tables for new keys list the attribute, but the stricter page counts here.
     refusesPublicDerive: true,
     maxLabelBytes: CLOUDHSM_PROFILE.maxLabelBytes,
@@ -168,6 +226,8 @@ export function cloudhsmPersonality(
       CKA.DERIVE_TEMPLATE,
       CKA.START_DATE,
       CKA.END_DATE,
+      // Cakeys could not read it.
+      CKA.KEY_GEN_MECHANISM,
     ],
     alwaysPrivate: true,
     // User guide, genRSAKeyPair and PKCS#11 key types: in FIPS mode the exponent is at least 65537, and key lengths are

@@ -4,11 +4,18 @@
  */
 
 import { LUNA_CLASSIC_PROFILE } from '../../adapters/luna-classic/profile.ts';
-import { CKA, CKF_MECHANISM, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { optional } from '../../schema/shape.ts';
+import { USES } from '../pkcs11/attributes.ts';
 import { openSimulated, type PersonalityOptions, SIMULATED_SETTINGS, type SimulatedDevice } from '../pkcs11/driver.ts';
-import { ECDSA_MECHANISMS, type MechanismRow, mechanismsWithout, vendorAesWrap } from '../pkcs11/mechanism-table.ts';
+import {
+  ECDSA_MECHANISMS,
+  type MechanismRow,
+  mechanismsWithout,
+  refusing,
+  vendorAesWrap,
+} from '../pkcs11/mechanism-table.ts';
 import {
   GENERIC_PERSONALITY,
   type Personality,
@@ -25,7 +32,13 @@ export function lunaClassicSimulator(values: DeviceSettings['values']): Simulate
     // Simulated members have the same keys when a call returns, so one read is enough.
     profile: { ...LUNA_CLASSIC_PROFILE, settle: { reads: 1, intervalMs: 0 } },
     personality: (options) =>
-      lunaClassicPersonality({ ...options, members, isKeyExport, isFips: values.fips === true }),
+      lunaClassicPersonality({
+        ...options,
+        members,
+        isKeyExport,
+        isFips: values.fips === true,
+        storesCertificates: values['certificate-storage'] === true,
+      }),
   };
 }
 
@@ -44,6 +57,7 @@ export const simulatedLuna: Driver = {
         kind: 'boolean',
         description: 'true: triple-DES keys only decrypt, as in FIPS mode from firmware 7.8.4',
       }),
+      'certificate-storage': optional({ kind: 'boolean', description: 'true: the partition stores certificates' }),
       'key-export': optional({
         kind: 'boolean',
         description: 'true: the partition is in Key Export Mode, so private keys can be wrapped',
@@ -73,10 +87,15 @@ const MECHANISMS: readonly MechanismRow[] = [
   vendorAesWrap(LUNA_CKM.AES_KWP, 'aes-kwp'),
 ];
 
-/** Luna 7 SDK, `CKM_DES3_CTR`, and revision L of the security policy of the Luna K7. They name no return value. */
-const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.map((row) =>
-  row.type === CKM.DES3_ECB || row.type === CKM.DES3_CBC ? { ...row, flags: CKF_MECHANISM.DECRYPT } : row,
-);
+/**
+ * In FIPS mode, a Luna generates no triple-DES keys, and encrypts neither with them nor with PKCS#1 v1.5
+ * (ThalesGroup/luna-samples, C_Samples). No source says whether the list of mechanisms shows that.
+ */
+const FIPS_MECHANISMS: readonly MechanismRow[] = MECHANISMS.map((row) => {
+  const isLimited = ['des3-key-gen', 'des3-ecb', 'des3-cbc', 'rsa-pkcs'].includes(row.operation);
+  const { GENERATE, ENCRYPT, WRAP } = CKF_MECHANISM;
+  return isLimited ? refusing(row, GENERATE | ENCRYPT | WRAP, CKR.MECHANISM_INVALID) : row;
+});
 
 export const LUNA_CLASSIC_PIN = 'classic-partition-pin';
 /** PKCS#11 has no field that marks the slot of an HA group. The simulator marks it with this model name. */
@@ -89,6 +108,7 @@ interface LunaOptions extends PersonalityOptions {
   /** True for partition policy 1, "private key wrapping". */
   readonly isKeyExport?: boolean;
   readonly isFips?: boolean;
+  readonly storesCertificates?: boolean;
 }
 
 export function lunaClassicPersonality(options: LunaOptions): Personality {
@@ -112,15 +132,25 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
     mechanisms: options.isFips === true ? FIPS_MECHANISMS : MECHANISMS,
     defaults: [
       ...GENERIC_PERSONALITY.defaults,
-      // An imported public key cannot wrap until the operator sets CKA_WRAP.
-      { class: CKO.PUBLIC_KEY, way: 'create', attributes: { [CKA.WRAP]: false } },
+      // Luna 7 SDK guide, `design/attribute_defaults.htm`: a new key is sensitive, and has no uses.
+      { attributes: { ...Object.fromEntries(USES.map((type) => [type, false])), [CKA.SENSITIVE]: true } },
     ],
     privateKeysWrappable: options.isKeyExport === true,
     // `cmu list` shows handles for later calls, and each call of cmu logs in again.
     keepsHandles: true,
     // A Luna takes no secret or private key in plaintext (https://github.com/ThalesGroup/pycryptoki/issues/23).
-    createClasses: [CKO.PUBLIC_KEY],
-    refusals: { ...GENERIC_PERSONALITY.refusals, createObject: CKR.TEMPLATE_INCONSISTENT },
+    createClasses: options.storesCertificates === true ? [CKO.PUBLIC_KEY, CKO.CERTIFICATE] : [CKO.PUBLIC_KEY],
+    refusedTemplates: [
+      // https://github.com/PeculiarVentures/node-webcrypto-p11/issues/63
+      { classes: [CKO.SECRET_KEY], way: 'generate', switchesOff: CKA.SENSITIVE, refusal: CKR.ATTRIBUTE_VALUE_INVALID },
+      // https://github.com/opencryptoki/opencryptoki/issues/897 has this for DES, and the value for a missing length.
+      { keyType: CKK.DES3, way: 'unwrap', has: CKA.VALUE_LEN, refusal: CKR.ATTRIBUTE_TYPE_INVALID },
+    ],
+    refusals: {
+      ...GENERIC_PERSONALITY.refusals,
+      createObject: CKR.TEMPLATE_INCONSISTENT,
+      missingLength: CKR.ATTRIBUTE_TYPE_INVALID,
+    },
     defects: options.defects,
   };
 }

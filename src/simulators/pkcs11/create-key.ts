@@ -149,7 +149,7 @@ export function checkPair(context: CreationContext, row: MechanismRow, templates
   const modulusLength = readUlong(required(publicTemplate, CKA.MODULUS_BITS)) ?? 0;
   const { leastExponent, bitsStep } = personality.rsaPairs ?? { leastExponent: 3, bitsStep: 1 };
   if (modulusLength < row.minKeySize || modulusLength > row.maxKeySize || modulusLength % bitsStep !== 0) {
-    refuse(CKR.KEY_SIZE_RANGE);
+    refuse(personality.rsaBits?.publicRefusal ?? CKR.KEY_SIZE_RANGE);
   }
   const publicExponent = exponentOf(publicTemplate.values.get(CKA.PUBLIC_EXPONENT), leastExponent);
   return { publicTemplate, privateTemplate, generate: () => generatePair('rsa', { modulusLength, publicExponent }) };

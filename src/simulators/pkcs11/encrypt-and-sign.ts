@@ -1,7 +1,7 @@
 /**
  * C_Encrypt, C_Decrypt and C_Sign for each mechanism: ECB, CBC, CMAC, HMAC, RSA and ECDSA. Only single-part operations.
  */
-import { constants, createHmac, privateEncrypt, publicEncrypt, sign } from 'node:crypto';
+import { constants, createHash, createHmac, privateEncrypt, publicEncrypt, sign } from 'node:crypto';
 import { CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { decryptGcm, encryptGcm, gcmParameter } from './aes-gcm.ts';
@@ -115,6 +115,10 @@ const HMAC_KEY_TYPE = {
   sha512: CKK.SHA512_HMAC,
 } as const;
 
+/** Each half of a signature is as long as the curve. SHA-512 is strong enough for P-521 too. */
+const isHashWeaker = ({ hash = 'sha512' }: MechanismRow, signature: Uint8Array): boolean =>
+  hash !== 'sha512' && createHash(hash).digest().length < signature.length / 2;
+
 export function signData({ row, key, data }: CryptoInput): Uint8Array {
   switch (row.operation) {
     case 'aes-cmac':
@@ -133,8 +137,11 @@ export function signData({ row, key, data }: CryptoInput): Uint8Array {
       return privateEncrypt({ key: asymmetricKey(key), padding: constants.RSA_PKCS1_PADDING }, data);
     case 'eddsa':
       return sign(null, data, asymmetricKey(key));
-    case 'ecdsa':
-      return sign(row.hash, data, { key: asymmetricKey(key), dsaEncoding: 'ieee-p1363' });
+    case 'ecdsa': {
+      const signature = sign(row.hash, data, { key: asymmetricKey(key), dsaEncoding: 'ieee-p1363' });
+      if (row.weakHashRefusal !== undefined && isHashWeaker(row, signature)) refuse(row.weakHashRefusal);
+      return signature;
+    }
     default:
       return refuse(CKR.MECHANISM_INVALID);
   }

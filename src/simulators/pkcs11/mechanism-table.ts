@@ -59,6 +59,12 @@ export interface MechanismRow {
   readonly maxKeySize: number;
   /** CKF_… bits: the functions that accept this mechanism. */
   readonly flags: number;
+  /** Functions (CKF_… bits) that the device lists and yet refuses, each with its return value. */
+  readonly refused?: readonly { readonly flags: number; readonly refusal: number }[];
+  /** True if the mechanism works, although C_GetMechanismList does not show it. */
+  readonly isUnlisted?: true;
+  /** For ECDSA: the return value if the hash is weaker than the curve. Absent: every hash works. */
+  readonly weakHashRefusal?: number;
   /** For OAEP: `hashes` lists CKM_… numbers, and the MGF must use the same hash. Absent: only SHA-1. */
   readonly oaep?: { readonly hashes: readonly number[] };
   /** For signature mechanisms that hash the data themselves. */
@@ -182,3 +188,9 @@ export const mechanismsWithout = (...absent: readonly number[]): readonly Mechan
 /** A vendor's own mechanism that wraps keys under an AES key. */
 export const vendorAesWrap = (type: number, operation: MechanismOperation): MechanismRow =>
   row(type, operation, AES, KEY_WRAP);
+
+/** The device lists these functions (CKF_… bits) of the mechanism, and refuses them with this return value. */
+export const refusing = (mechanism: MechanismRow, flags: number, refusal: number): MechanismRow => ({
+  ...mechanism,
+  refused: [...(mechanism.refused ?? []), { flags, refusal }],
+});

@@ -33,6 +33,8 @@ export interface TokenPersonality {
   readonly maxFailedLogins: number;
   /** Largest number of open sessions. 0: no limit. */
   readonly maxSessions: number;
+  /** CKF_… bits that the token never shows. */
+  readonly hiddenFlags?: number;
   /**
    * Makes this token an HA group: a virtual slot over the tokens with these serial numbers. Created objects are stored
    * on every member, and the objects of all members are visible. A login logs in to every member, so their PINs must be
@@ -65,6 +67,18 @@ export interface LackingRow {
   readonly isTakenForPairs?: true;
 }
 
+/** The device refuses a template that matches all fields of the row. */
+export interface RefusedTemplate {
+  readonly classes?: readonly number[];
+  readonly keyType?: number;
+  readonly way?: Way;
+  /** The template has this attribute, with any value. */
+  readonly has?: number;
+  /** The template sets this attribute to false. */
+  readonly switchesOff?: number;
+  readonly refusal: number;
+}
+
 /**
  * The largest number of token objects in these classes together. Above it, the device refuses with CKR_DEVICE_MEMORY.
  */
@@ -89,6 +103,8 @@ export interface Refusals {
   readonly createObject: number;
   /** A wrapped key cannot be decrypted. */
   readonly unwrap: number;
+  /** The template of C_UnwrapKey lacks CKA_VALUE_LEN. Default: CKR_TEMPLATE_INCOMPLETE. */
+  readonly missingLength?: number;
 }
 
 /** Bugs and restrictions of real devices. Tests use them to check that keyferry detects them. */
@@ -160,6 +176,9 @@ export interface Personality {
    * reading them returns nothing.
    */
   readonly unknownAttributes: readonly number[];
+  readonly refusedTemplates?: readonly RefusedTemplate[];
+  /** The lengths of RSA keys that the device takes, and its return values for others. Absent: all lengths. */
+  readonly rsaBits?: Readonly<Record<'min' | 'max' | 'publicRefusal' | 'privateRefusal', number>>;
   readonly lackingAttributes?: readonly LackingRow[];
   /** True if the template of a public key fails with CKR_TEMPLATE_INCONSISTENT when it switches on CKA_DERIVE. */
   readonly refusesPublicDerive?: boolean;

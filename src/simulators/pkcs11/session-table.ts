@@ -118,6 +118,7 @@ export class SessionTable {
       if (partition.isFinalTry('user')) flags |= CKF.USER_PIN_FINAL_TRY;
       if (partition.isLocked('user')) flags |= CKF.USER_PIN_LOCKED;
     }
+    flags &= ~(token.hiddenFlags ?? 0);
     const { label, serial, manufacturer, model, firmware, maxSessions } = token;
     return { slot: id, label, serial, manufacturer, model, firmware, flags, maxSessions };
   }

@@ -35,7 +35,7 @@ import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
-import { type CheckedTemplate, checkSearch, classIn, requestedFlags } from './template.ts';
+import { type CheckedTemplate, checkSearch, classIn, requestedFlags, unlistableClasses } from './template.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 
 export interface SimulatedModuleOptions {
@@ -142,6 +142,7 @@ class Module implements SimulatedModule {
 
   #mechanism(type: number, flag: number): MechanismRow {
     const row = this.#mechanisms.get(type);
+    for (const { flags, refusal } of row?.refused ?? []) if ((flags & flag) !== 0) refuse(refusal);
     return row !== undefined && (row.flags & flag) !== 0 ? row : refuse(CKR.MECHANISM_INVALID);
   }
 
@@ -173,7 +174,7 @@ class Module implements SimulatedModule {
   C_GetMechanismList(slot: SlotId): number[] {
     return this.#quick('C_GetMechanismList', (sessions) => {
       sessions.slot(slot);
-      return [...this.#mechanisms.keys()];
+      return [...this.#mechanisms.values()].filter((row) => row.isUnlisted !== true).map(({ type }) => type);
     });
   }
 
@@ -181,6 +182,7 @@ class Module implements SimulatedModule {
     return this.#quick('C_GetMechanismInfo', (sessions) => {
       sessions.slot(slot);
       const row = this.#mechanisms.get(mechanism) ?? refuse(CKR.MECHANISM_INVALID);
+      if (row.isUnlisted === true) refuse(CKR.MECHANISM_INVALID);
       return { type: row.type, minKeySize: row.minKeySize, maxKeySize: row.maxKeySize, flags: row.flags };
     });
   }
@@ -260,7 +262,10 @@ class Module implements SimulatedModule {
       const slot = sessions.of(session);
       checkSearch(template, this.#personality);
       this.#throttle.admit(classIn(template), 'read');
-      return slot.find(template, limit);
+      const handles = slot.find(template, limit);
+      const unlistable = unlistableClasses(this.#personality);
+      if (unlistable.length === 0) return handles;
+      return handles.filter((handle) => !unlistable.includes(slot.resolve(handle, CKR.GENERAL_ERROR).class));
     });
   }
 

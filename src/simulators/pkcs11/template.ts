@@ -8,6 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
+import { modulusBits } from '../../keys/public-key.ts';
 import {
   type AttributeRow,
   attributeRow,
@@ -21,7 +22,7 @@ import {
 } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { RSA_SECRETS } from './key-components.ts';
-import { lackingRow, type Personality, type Way } from './personality.ts';
+import { lackingRow, type Personality, type RefusedTemplate, type Way } from './personality.ts';
 import { checkValue, type SimulatedObject, UnstoredObject } from './simulated-object.ts';
 import type { Role } from './slot.ts';
 
@@ -87,12 +88,25 @@ function ulongIn(template: readonly Attribute[], type: number): number | null {
 export const classIn = (template: readonly Attribute[]): number | null =>
   readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
 
+/** No search shows the objects of these classes. */
+export const unlistableClasses = ({ defects = {} }: Personality): readonly number[] => [
+  ...(defects.failsDataSearch === true ? [CKO.DATA] : []),
+  ...(defects.failsCertificateSearch === true ? [CKO.CERTIFICATE] : []),
+];
+
 /** Refuses a search for a class that the device cannot list. */
-export function checkSearch(template: readonly Attribute[], { defects = {} }: Personality): void {
+export function checkSearch(template: readonly Attribute[], personality: Personality): void {
   const cls = classIn(template);
-  if (cls === CKO.DATA && defects.noDataClass === true) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
-  if (cls === CKO.DATA && defects.failsDataSearch === true) refuse(CKR.FUNCTION_FAILED);
-  if (cls === CKO.CERTIFICATE && defects.failsCertificateSearch === true) refuse(CKR.FUNCTION_FAILED);
+  if (cls === CKO.DATA && personality.defects?.noDataClass === true) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
+  if (cls !== null && unlistableClasses(personality).includes(cls)) refuse(CKR.FUNCTION_FAILED);
+}
+
+function matches(row: RefusedTemplate, template: readonly Attribute[], cls: number, keyType: number): boolean {
+  if (row.classes?.includes(cls) === false || (row.keyType ?? keyType) !== keyType) return false;
+  if (row.has !== undefined && !template.some(({ type }) => type === row.has)) return false;
+  return (
+    row.switchesOff === undefined || template.some(({ type, value }) => type === row.switchesOff && value[0] === 0)
+  );
 }
 
 /**
@@ -128,6 +142,8 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
   if (!isSupported) refuse(CKR.ATTRIBUTE_VALUE_INVALID);
   // SoftHSM also checks the login before the rest of the template.
   if (context.login !== 'user' && isPrivate(template, context, cls, keyType)) refuse(CKR.USER_NOT_LOGGED_IN);
+  for (const row of context.personality.refusedTemplates ?? [])
+    if ((row.way ?? context.way) === context.way && matches(row, template, cls, keyType)) refuse(row.refusal);
   const lacking = lackingRow(context.personality, { class: cls, keyType });
   const isTolerated = context.way === 'generate' && lacking?.isTakenForPairs === true;
   const values = new ValueList();
@@ -260,6 +276,7 @@ export function makeObject(parts: ObjectParts): SimulatedObject {
   for (const type of FROM_MATERIAL) values.delete(type);
   if (template.class === CKO.PRIVATE_KEY) removePrivateComponents(values);
   if (parts.components !== undefined) for (const [type, value] of parts.components) values.set(type, value);
+  checkRsaLength(parts);
   const flags = flagsOf(parts);
   return new UnstoredObject({
     uid: newUid(),
@@ -284,6 +301,14 @@ export function requestedFlags(personality: Personality, way: Way, template: Che
   const defaults = defaultFlags(personality, template.class, template.keyType, way);
   const flags = (defaults & ~template.given) | template.flags;
   return personality.alwaysPrivate === true ? flags | FLAG.PRIVATE : flags;
+}
+
+function checkRsaLength({ personality: { rsaBits }, template, components }: ObjectParts): void {
+  const modulus = components?.get(CKA.MODULUS);
+  if (rsaBits === undefined || modulus === undefined) return;
+  const bits = modulusBits(modulus);
+  if (bits < rsaBits.min || bits > rsaBits.max)
+    refuse(template.class === CKO.PRIVATE_KEY ? rsaBits.privateRefusal : rsaBits.publicRefusal);
 }
 
 function flagsOf({ personality, way, template }: ObjectParts): number {

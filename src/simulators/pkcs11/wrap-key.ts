@@ -109,7 +109,8 @@ function checkValueLen(personality: Personality, row: MechanismRow, template: Ch
   const isGiven = template.values.has(CKA.VALUE_LEN);
   const isVariable = template.class === CKO.SECRET_KEY && template.keyType !== CKK.DES3;
   if (rule === 'rejected' && isGiven) refuse(CKR.ATTRIBUTE_READ_ONLY);
-  if (rule === 'required' && isVariable && !isGiven) refuse(CKR.TEMPLATE_INCOMPLETE);
+  if (rule === 'required' && isVariable && !isGiven)
+    refuse(personality.refusals.missingLength ?? CKR.TEMPLATE_INCOMPLETE);
 }
 
 /**

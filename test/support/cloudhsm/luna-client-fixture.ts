@@ -68,6 +68,7 @@ export function anAesKey(fixture: LunaFixture, label: string, { isExtractable = 
       boolAttribute(CKA.TOKEN, true),
       boolAttribute(CKA.SENSITIVE, true),
       boolAttribute(CKA.EXTRACTABLE, isExtractable),
+      boolAttribute(CKA.ENCRYPT, true),
       { type: CKA.LABEL, value: Buffer.from(label) },
     ]),
   );

@@ -76,7 +76,7 @@ describe('luna-classic', () => {
       defects: {},
       members: 1,
     });
-    expect(defaults.at(-1)).toMatchObject({ way: 'create', attributes: { [CKA.WRAP]: false } });
+    expect(defaults.at(-1)).toMatchObject({ attributes: { [CKA.WRAP]: false } });
   });
 
   it('shows an HA group as one token for all its members', async () => {

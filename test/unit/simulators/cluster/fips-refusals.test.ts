@@ -6,9 +6,9 @@ import { aCluster, flag, logIn } from '../../../support/cloudhsm/cluster-fixture
 test.each([
   ['2048 bits, e = 65537', 2048, [1, 0, 1], null],
   ['2304 bits', 2304, [1, 0, 1], null],
-  ['1024 bits', 1024, [1, 0, 1], CKR.KEY_SIZE_RANGE],
-  ['2049 bits', 2049, [1, 0, 1], CKR.KEY_SIZE_RANGE],
-  ['8192 bits', 8192, [1, 0, 1], CKR.KEY_SIZE_RANGE],
+  ['1024 bits', 1024, [1, 0, 1], CKR.ATTRIBUTE_VALUE_INVALID],
+  ['2049 bits', 2049, [1, 0, 1], CKR.ATTRIBUTE_VALUE_INVALID],
+  ['8192 bits', 8192, [1, 0, 1], CKR.ATTRIBUTE_VALUE_INVALID],
   ['e = 3', 2048, [3], CKR.ATTRIBUTE_VALUE_INVALID],
   ['an even e', 2048, [1, 0, 2], CKR.ATTRIBUTE_VALUE_INVALID],
 ])('an RSA pair of %s', async (_case, bits, exponent, refusal) => {
