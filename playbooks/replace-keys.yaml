@@ -22,6 +22,7 @@ inputs:
     default: same
     description: "type and length of the new keys; with aes-256, triple-DES keys get an AES successor"
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported" }
+  also_extractable: { type: boolean, default: false, description: "also replaces extractable keys, for example if the target does not take their type" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
   alias_prefix: { type: string, default: alias/keyferry/, description: "only AWS KMS: the alias of each new key is this text and its label" }
@@ -34,7 +35,7 @@ inputs:
 # Exportable keys keep their material: hsm-to-hsm.yaml moves them.
 keys:
   from: source
-  where: key.class == "secret" && !key.extractable && !key.is_login && !key.is_later_version && key.label.startsWith(inputs.prefix)
+  where: key.class == "secret" && (!key.extractable || inputs.also_extractable) && !key.is_login && !key.is_later_version && key.label.startsWith(inputs.prefix)
 
 each:
   - id: successor

@@ -130,6 +130,8 @@ export interface DeviceDescription {
   readonly adapter: string;
   readonly driver: string;
   readonly trust: Trust;
+  /** True if `trust` is `software` only because the device does not say what it is. */
+  readonly mayBeHardware?: true;
   /** Part of the plan's digest and of every locator, so a plan never runs on another device. */
   readonly serial: string;
   readonly label: string;

@@ -1,8 +1,11 @@
 /** The input `allow_lost` names the restrictions and the uses that a copy may lack, with commas between them. */
-import { USAGE_ATTRIBUTES } from './key-record.ts';
+import { type KeyRecord, USAGE_ATTRIBUTES } from './key-record.ts';
 import { RESTRICTION_NAMES } from './restrictions.ts';
 
-export const LOSS_NAMES: readonly string[] = [...RESTRICTION_NAMES, ...USAGE_ATTRIBUTES, 'sign-recover'];
+/** With this consent, an HMAC key with a type such as CKK_SHA256_HMAC arrives as a generic secret. */
+export const HMAC_TYPE = 'hmac-type';
+
+export const LOSS_NAMES: readonly string[] = [...RESTRICTION_NAMES, ...USAGE_ATTRIBUTES, 'sign-recover', HMAC_TYPE];
 
 /** `user:NAME` stands for a user with whom the old key is shared. */
 const NAME = `(${LOSS_NAMES.join('|')}|user:[^, ]+)`;
@@ -21,3 +24,11 @@ export const userLoss = (user: string): string => `user:${user.toLowerCase()}`;
 
 export const usersIn = (losses: readonly string[]): readonly string[] =>
   losses.flatMap((name) => /^user:(.+)$/.exec(name)?.[1] ?? []);
+
+type Typed = Pick<KeyRecord, 'type' | 'algorithm'> | undefined;
+
+/** True for a key whose type ties it to the HMAC with one hash. */
+export const hasHmacType = (key: Typed): boolean => key?.type === 'other' && /^hmac-sha\d+$/.test(key.algorithm ?? '');
+
+export const losesHmacType = (key: Typed, allowLost: unknown): boolean =>
+  hasHmacType(key) && lossesIn(allowLost).includes(HMAC_TYPE);

@@ -11,10 +11,12 @@ import type { NamedCurve } from './key-record.ts';
 import { CURVE_PARAMETERS } from './key-types.ts';
 import { newKeyPair } from './new-key-pair.ts';
 
-/** A signature over the SHA-256 digest of `data`: r and s one after the other. */
+/** A signature over the digest of `data`: r and s one after the other. */
 export interface EcdsaSignature {
   readonly data: Uint8Array;
   readonly signature: Uint8Array;
+  /** Default: sha256. */
+  readonly hash?: string;
 }
 
 interface Field {
@@ -58,8 +60,8 @@ export function recoverPublicKey(curve: NamedCurve, first: EcdsaSignature, secon
   for (const point of candidates(curve, first)) {
     const spki = spkiFromPoint(curve, point);
     const key = createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
-    const isSigner = ({ data, signature }: EcdsaSignature): boolean =>
-      verify('sha256', data, { key, dsaEncoding: 'ieee-p1363' }, signature);
+    const isSigner = ({ data, signature, hash = 'sha256' }: EcdsaSignature): boolean =>
+      verify(hash, data, { key, dsaEncoding: 'ieee-p1363' }, signature);
     if (isSigner(first) && isSigner(second)) return spki;
   }
   return null;
@@ -69,12 +71,12 @@ export function recoverPublicKey(curve: NamedCurve, first: EcdsaSignature, secon
  * Q = r⁻¹(s·R − e·G), where r is the x coordinate of R. The sign of its y coordinate is not known, so there are two
  * candidates for Q.
  */
-function candidates(curve: NamedCurve, { data, signature }: EcdsaSignature): Uint8Array[] {
+function candidates(curve: NamedCurve, { data, signature, hash = 'sha256' }: EcdsaSignature): Uint8Array[] {
   const { name, prime, order } = fieldOf(curve);
   const { fieldBytes } = CURVE_PARAMETERS[curve];
   const half = signature.length / 2;
   const [r, s] = [bigintOf(signature.subarray(0, half)), bigintOf(signature.subarray(half))];
-  const digest = createHash('sha256').update(data).digest();
+  const digest = createHash(hash).update(data).digest();
   const surplusBits = Math.max(0, 8 * digest.length - order.toString(2).length);
   const e = bigintOf(digest) >> BigInt(surplusBits);
   const multiplier = (factor: bigint) => {

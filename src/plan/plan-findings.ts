@@ -168,7 +168,8 @@ function deviceWarnings(playbook: Playbook, devices: ReadonlyMap<string, BoundDe
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
   for (const target of arrivalDevices(playbook, devices)) {
     warnings.push(...deletionWarnings(target));
-    if (source?.description.trust === 'hardware' && target.description.trust !== 'hardware') {
+    const isFromHardware = source?.description.trust === 'hardware' || source?.description.mayBeHardware === true;
+    if (isFromHardware && target.description.trust !== 'hardware') {
       warnings.push(
         `the keys leave hardware: ${source.settings.name} is hardware and ${target.settings.name} is ${target.description.trust}`,
       );

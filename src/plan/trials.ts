@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { type TriesRoutes, triesRoutes } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
+import { losesHmacType } from '../keys/allowed-losses.ts';
 import { type KeyRecord, keyAttributes, usageOf } from '../keys/key-record.ts';
 import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../keys/trial.ts';
 import { mechanismNamed } from '../keys/wrap-mechanism.ts';
@@ -19,6 +20,8 @@ export type TrialMemory = Map<string, Promise<Trial>>;
 
 type Request = Omit<TrialRequest, 'salt' | 'methods'>;
 type Outcome = Obstacle | Omit<Extract<Trial, { result: 'works' }>, 'kind' | 'mechanism'>;
+
+const GENERIC_SECRET = { type: 'generic-secret', algorithm: undefined } as const;
 
 export interface Trying {
   readonly playbook: Playbook;
@@ -82,10 +85,10 @@ export class Trials {
       const kekMechanism = isUnderAes && first?.mechanism ? String(templateValue(first.mechanism, scope)) : undefined;
       const pairBits = (first && wrappingPair(first, context.playbook, scope)?.bits) ?? 0;
       const { class: keyClass, type, bits, curve, algorithm } = record;
-      const kind = { class: keyClass, type, bits, curve, algorithm, usage: usageOf(record.attributes) };
-      const requested = keyAttributes(
-        previewArguments(unwrap, scope).attributes as Record<string, boolean> | undefined,
-      );
+      const args = previewArguments(unwrap, scope);
+      const own = { class: keyClass, type, bits, curve, algorithm, usage: usageOf(record.attributes) };
+      const kind = losesHmacType(record, args['allow-lost']) ? { ...own, ...GENERIC_SECRET } : own;
+      const requested = keyAttributes(args.attributes as Record<string, boolean> | undefined);
       const arriving = { private: true, sensitive: true, extractable: false, ...requested };
       trials.push(await this.try(ends, { kind, mechanism: name, kekMechanism, pairBits, arriving }));
     }

@@ -1,7 +1,8 @@
 /**
  * PKCS#11 profile of AWS CloudHSM: libcloudhsm_pkcs11.so of Client SDK 5. The PIN is `crypto-user:password`. Sources:
  * awsdocs/aws-cloudhsm-user-guide `pkcs11-*`, the samples in aws-samples/aws-cloudhsm-pkcs11-examples,
- * Mastercard/pkcs11-tools MANUAL.
+ * Mastercard/pkcs11-tools MANUAL. "Cakeys" is a third party's measurement of clusters with SDK 5.18
+ * (Princemachiavelli/cakeys, profiles/modules/aws-cloudhsm).
  */
 import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
 import { CKG, CKM } from '../pkcs11/module/constants.ts';
@@ -55,6 +56,12 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   hasFipsMode: true,
   // User guide, `pkcs11-mechanisms`.
   limitsPairsInFipsMode: true,
+  // Cakeys, for these three entries.
+  ecdhAdvice: 'configure the client with --enable-ecdh-without-kdf',
+  lacksHmacTypes: true,
+  hasOwnEd25519: true,
+  // The user guide has it in `pkcs11-mechanisms`, and the list of Cakeys lacks it.
+  unlistedMechanisms: [CKM.DES3_CBC],
   // User guide, `working-client-sync`. The module writes this cause only into its log, and its code is not documented.
   keyFailureAdvice: `a cluster with only one HSM can fail like this, so ${SECOND_HSM_ADVICE}`,
   // User guide: `ki-all` names this limit, and `pkcs11-key-types` allows 800 bytes.

@@ -5,7 +5,7 @@
  */
 
 import { NEUTRAL_PROFILE } from '../pkcs11/adapter.ts';
-import { CKG, CKM, LUNA_CKM } from '../pkcs11/module/constants.ts';
+import { CKG, CKM, CKR, LUNA_CKM, LUNA_CKR } from '../pkcs11/module/constants.ts';
 import { oaepRule, type Pkcs11Profile, type WrapRule } from '../pkcs11/profile.ts';
 
 /** Luna 7 has these hashes. The list of mechanisms does not say so. */
@@ -40,6 +40,20 @@ export const LUNA_CLASSIC_PROFILE: Pkcs11Profile = {
     byPolicy: true,
     reason: 'private keys are not wrappable by partition policy (private keys can only be cloned to another Luna)',
   },
+  vendorCodes: [
+    {
+      value: LUNA_CKR.CONTAINER_OBJECT_STORAGE_FULL,
+      name: 'CKR_CONTAINER_OBJECT_STORAGE_FULL',
+      words: 'the partition is full',
+      like: CKR.DEVICE_MEMORY,
+    },
+    {
+      value: LUNA_CKR.KEY_NOT_ACTIVE,
+      name: 'CKR_KEY_NOT_ACTIVE',
+      words: 'the key is not active, for example because it has reached its usage limit or its end date',
+      like: CKR.KEY_FUNCTION_NOT_PERMITTED,
+    },
+  ],
   // An HA group copies new objects to its members after the call returns.
   settle: { reads: 2, intervalMs: 250 },
   rates: {},

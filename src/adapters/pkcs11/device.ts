@@ -8,6 +8,8 @@ import type {
   EncryptsData,
   FindsRemains,
   KekFacts,
+  SampleRequest,
+  SampleResult,
   StaysOpen,
   StoredCertificate,
   TriesRoutes,
@@ -30,7 +32,7 @@ import type {
   Reconciliation,
 } from '../../device/adapter.ts';
 import { inParallel } from '../../device/in-parallel.ts';
-import { ActingDevice } from '../../device/kit/acting-device.ts';
+import { ActingDevice, saltOf } from '../../device/kit/acting-device.ts';
 import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
 import type { Surroundings } from '../../device/twin.ts';
@@ -52,6 +54,7 @@ import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
 import type { Handle } from './module/cryptoki.ts';
+import { attempt } from './module/optional-calls.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
 import { findObjectsOf } from './objects/class-search.ts';
 import { damageInTheWay, forgetDamagedObjects, listDamagedObjects } from './objects/damaged-objects.ts';
@@ -64,12 +67,15 @@ import { locateObject, loneObjects, recordOfObject } from './objects/object-stor
 import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';
 import { spkiOf } from './objects/public-half.ts';
 import { countObjectFiles } from './objects/softhsm-files.ts';
+import { keepsFailing } from './objects/template.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
-import { checkAndFingerprint, checkValue, fingerprintKey } from './operations/fingerprints.ts';
+import { checkAndFingerprint, checkValue, fingerprintKey, withAnyHash } from './operations/fingerprints.ts';
 import { isPair } from './operations/pair-proof.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
+import { dropRefusedAttributes } from './probes/optional-attributes.ts';
+import { blockingRefused } from './probes/refused-previews.ts';
 import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
@@ -126,7 +132,8 @@ export class Pkcs11Device
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]> {
     const { spec } = await this.action(action);
-    const findings = await withWriteProtection(this.#token, spec, calls, await super.preview(action, calls, salt));
+    const own = await blockingRefused(this.#token, calls, (some) => super.preview(action, some, salt));
+    const findings = await withWriteProtection(this.#token, spec, calls, own);
     return withLabelLimit(this.#token, spec, calls, findings);
   }
 
@@ -145,6 +152,8 @@ export class Pkcs11Device
   override async reconcile(call: ActionCall, source: Source): Promise<Reconciliation> {
     const answer = await super.reconcile(call, source);
     if (answer.state === 'done') return answer;
+    // A run that another process continues has had no trial.
+    if (keepsFailing(this.#token)) await attempt(() => dropRefusedAttributes(this.#token));
     forgetDamagedObjects(this.#token);
     const damage = await this.#damageInTheWay(call, call);
     return damage === null ? answer : ambiguous(damage);
@@ -184,14 +193,18 @@ export class Pkcs11Device
     try {
       for (const [keyClass, handles] of await token.findAll(true)) {
         await token.noticeUniqueIds(handles[0]);
+        const invalid: Handle[] = [];
         for (let start = 0; start < handles.length; start += BATCH) {
           const batch = handles.slice(start, start + BATCH);
           const read = (handle: Handle) => token.factsIfThere(handle, keyClass, withCheckValue);
-          const facts = (await inParallel(batch, token.parallel, read)).flatMap((key) => key ?? []);
+          const readings = await inParallel(batch, token.parallel, read);
+          invalid.push(...batch.filter((_, index) => readings[index] === undefined));
+          const facts = readings.flatMap((key) => key ?? []);
           for (const key of facts) put(build, key, key.handle);
           if (classes.includes(keyClass))
             yield await inParallel(facts, token.parallel, (key) => this.#record(key, query));
         }
+        await token.requireDeleted(keyClass, invalid);
         if (keyClass === 'public') token.index.publishPublicKeys(build);
       }
       isWhole = true;
@@ -241,7 +254,9 @@ export class Pkcs11Device
         if (keyFingerprint === null && (await isUnfinished(token, facts, methods))) {
           throw token.fail('key-unfinished', `the ${inWords(key.locator)} contains no usable key.`);
         }
-        return keyFingerprint;
+        // Only a comparison knows which fingerprint it expects.
+        const expected = request.byUse === true ? key.locator.fingerprint : null;
+        return await withAnyHash(token, facts, salt, { own: keyFingerprint, expected });
       },
     );
   }
@@ -284,6 +299,11 @@ export class Pkcs11Device
     const { sealDataKey } = await loadJobs();
     const what = `encrypt data with the ${inWords(request.key.locator)}`;
     return await this.#token.guard('reading', what, () => sealDataKey(this.#token, request));
+  }
+
+  async readSamples(request: SampleRequest): Promise<readonly SampleResult[]> {
+    const { readSamples } = await import('./operations/read-samples.ts');
+    return await this.#token.guard('reading', 'decrypt a sample', () => readSamples(this.#token, request));
   }
 
   async read(key: KeyRef, options: { readonly kcv?: boolean } = {}): Promise<KeyRecord> {
@@ -413,7 +433,7 @@ export class Pkcs11Device
     const token = this.#token;
     const { locator } = asObject(key);
     return await token.guard('reading', `read the ${objectInWords(locator)}`, async () =>
-      recordOfObject(token, await locateObject(token, locator, salt ?? token.salt), salt),
+      recordOfObject(token, await locateObject(token, locator, salt ?? saltOf(key, token)), salt),
     );
   }
 

@@ -185,6 +185,7 @@ export async function openNative(
       context.notice?.(`${settings.name}: the devices file has no PIN, so enter it at the device (PIN pad or PED).`);
       return new Secret('');
     },
+    hasPin: values.pin !== undefined,
     sessions: readSessions(values, context),
     callTimeoutMs: parseDuration(readText(values, 'call-timeout') ?? '') ?? DEFAULT_TIMEOUT_MS,
     home: context.home,

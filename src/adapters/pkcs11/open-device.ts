@@ -15,20 +15,24 @@ import { Pkcs11Device } from './device.ts';
 import { loadJobs } from './load-jobs.ts';
 import { Connection } from './login/connection.ts';
 import type { LoginGuard } from './login/login.ts';
+import { type Access, accessAfterRefusal, accessWithoutLogin, demandsLogin } from './login/login-need.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
 import { SessionPool } from './login/session-pool.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
 import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
-import { CKF, CKM, CKR, CKU } from './module/constants.ts';
+import { CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
+import { attempt } from './module/optional-calls.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
 import { isSoftHsm, withSafeSearches } from './module/softhsm-searches.ts';
+import { withVendorCodes } from './module/vendor-errors.ts';
 import { DISPENSABLE } from './objects/key-facts.ts';
 import { dataCiphers } from './operations/data-ciphers.ts';
 import { fallbacksOf, type Verb } from './operations/fallbacks.ts';
 import { fingerprintMethods, probeDigest } from './operations/fingerprints.ts';
 import { trySessionKeyWay } from './operations/session-keys.ts';
+import { refusesAesEncryption, unlistedCiphers } from './probes/cipher-probe.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { prepareProbePair } from './probes/probe-pair.ts';
 import { RestrictionMemory } from './probes/restriction-memory.ts';
@@ -46,6 +50,8 @@ export interface OpenPkcs11Options {
   readonly selector: TokenSelector;
   /** Called after the token has been found, and again if the connection was lost. */
   readonly pin: () => Promise<Secret>;
+  /** False if the devices file has no PIN. Default: true. */
+  readonly hasPin?: boolean;
   /** Number of sessions that may work at the same time. */
   readonly sessions: number;
   /** With `probe`, the trust is `hardware` if the slot says so, else `software`. */
@@ -64,7 +70,7 @@ export interface OpenPkcs11Options {
 /** Rejects with `token-not-found`, `token-ambiguous`, `device-lost` or a login error. */
 export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs11Device> {
   const { name } = options;
-  const paced = withCertificateRates(options.module, ratesOf(options));
+  const paced = withCertificateRates(withVendorCodes(options.module, options.profile.vendorCodes), ratesOf(options));
   const testable = options.capabilities?.probe === false ? [] : DISPENSABLE;
   if (options.capabilities?.probe !== false) prepareProbePair();
   if (options.needsJobs === true) await loadJobs();
@@ -76,21 +82,30 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     options.sessions,
   );
   const module = withRetriedReads(isSoftHsm(info) ? withSafeSearches(paced) : paced, testable);
-  const isLoginRequired = options.profile.needsLogin === true || (info.flags & CKF.LOGIN_REQUIRED) !== 0;
+  const isLoginRequired = options.profile.needsLogin === true || demandsLogin(info);
+  let access: Access | null = isLoginRequired ? null : accessWithoutLogin(info, options.hasPin ?? true);
   let isPinTyped = false;
   const connection = new Connection({
     device: name,
     module,
     slot: info.slot,
-    isLoginRequired,
     isProbing: options.capabilities?.probe ?? true,
     serialCalls: serialCallsOf(info),
     logIn: async (session) => {
-      if (!isLoginRequired) return;
+      if (access === 'no-login' || access === 'public') return false;
       await options.login.requireAttempt?.(module, info);
       const pin = await options.pin();
       isPinTyped = pin.reveal() === '';
-      await options.login.login(module, session, info, pin);
+      try {
+        await options.login.login(module, session, info, pin);
+        access = 'logged-in';
+      } catch (error) {
+        // A token that has accepted a login before certainly has one.
+        if (isLoginRequired || access !== null || !(error instanceof KeyferryError)) throw error;
+        access = accessAfterRefusal(info, error.native?.value);
+        if (access === null) throw error;
+      }
+      return access === 'logged-in';
     },
     authorise: async (session) => {
       // Nobody could know when to enter the PIN at the device, and how often.
@@ -113,10 +128,15 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       sessionKeyWay: null,
       canDigestKeys: false,
       onlyDecryptsTripleDes: false,
+      refusesAesEncryption: false,
     };
-    const token = await makeToken(options, connection, {
+    const listed = await connection.module.C_GetMechanismList(info.slot);
+    const mechanisms = new Set([...listed, ...(options.profile.unlistedMechanisms ?? [])]);
+    const token = makeToken(options, connection, {
       info: withTag(info, options.serialTag),
       isPinTyped,
+      lacksLogin: access === 'public',
+      mechanisms,
       abilities,
     });
     connection.onLoginLost = () => token.dropHandles();
@@ -126,6 +146,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       trustOf(options.trust, module, info),
     ]);
     abilities.canDigestKeys = canDigestKeys;
+    for (const type of await unlistedCiphers(token)) mechanisms.add(type);
     return new Pkcs11Device({
       token,
       description: describe(options, token, trust),
@@ -156,32 +177,30 @@ const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>
     ? info
     : { ...info, serial: taggedSerial(info.serial, tag), shownSerial: info.serial };
 
-async function makeToken(
+function makeToken(
   options: OpenPkcs11Options,
   connection: Connection,
-  { info, isPinTyped, abilities }: Pick<Token, 'info' | 'isPinTyped' | 'abilities'>,
-): Promise<Token> {
+  known: Pick<Token, 'info' | 'isPinTyped' | 'lacksLogin' | 'mechanisms' | 'abilities'>,
+): Token {
+  const { info } = known;
   const { name, profile, capabilities = {} } = options;
   const { module } = connection;
   const sessions = info.maxSessions === 0 ? options.sessions : Math.min(options.sessions, info.maxSessions - 1);
   return new Token({
+    ...known,
     name,
     module,
-    info,
     profile,
     pool: new SessionPool({
       open: () => module.C_OpenSession(info.slot),
       isOpen: (session) => connection.hasSession(session),
       limit: sessions,
     }),
-    mechanisms: new Set(await module.C_GetMechanismList(info.slot)),
     uniqueIds: capabilities.uniqueIds ?? profile.uniqueIds,
     settle: capabilities.settle ?? profile.settle,
     isProbing: capabilities.probe ?? true,
     restrictionMemory: new RestrictionMemory(options.home, info),
     storesCertificates: capabilities.certificates,
-    isPinTyped,
-    abilities,
   });
 }
 
@@ -202,6 +221,7 @@ async function probeMechanisms(token: Token, abilities: Abilities, options: Open
     );
   abilities.fallbacks = { wrap: fallbacks('wrap'), unwrap: fallbacks('unwrap') };
   if (token.isProbing) abilities.sessionKeyWay = plainWay ?? (await trySessionKeyWay(token, 'unwrap'));
+  if (tested.hasFailedToEncrypt) abilities.refusesAesEncryption = await refusesAesEncryption(token);
   if (token.profile.hasFipsMode === true) await onlyDecryptsTripleDes(token);
 }
 
@@ -228,18 +248,26 @@ function allowedOf(
   return allowed;
 }
 
-async function trustOf(trust: OpenPkcs11Options['trust'], module: Cryptoki, { slot }: TokenInfo): Promise<Trust> {
+/** Returns null if the module does not describe the slot. */
+async function trustOf(
+  trust: OpenPkcs11Options['trust'],
+  module: Cryptoki,
+  { slot }: TokenInfo,
+): Promise<Trust | null> {
   if (trust === 'simulated') return trust;
-  return (await module.isHardware(slot)) ? 'hardware' : 'software';
+  const isHardware = await attempt(() => module.isHardware(slot));
+  if (isHardware === null) return null;
+  return isHardware ? 'hardware' : 'software';
 }
 
-function describe(options: OpenPkcs11Options, token: Token, trust: Trust): DeviceDescription {
+function describe(options: OpenPkcs11Options, token: Token, trust: Trust | null): DeviceDescription {
   const { info } = token;
   return {
     name: options.name,
     adapter: options.adapter,
     driver: options.driver,
-    trust,
+    trust: trust ?? 'software',
+    ...(trust === null ? { mayBeHardware: true } : {}),
     serial: info.serial,
     label: info.label,
     manufacturer: info.manufacturer,

@@ -8,6 +8,7 @@ import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts
 import type { WrapMechanismName } from '../../keys/wrap-mechanism.ts';
 import { CKM } from './module/constants.ts';
 import type { Mechanism } from './module/cryptoki.ts';
+import type { VendorCode } from './module/vendor-errors.ts';
 
 export interface WrapRule {
   /**
@@ -57,8 +58,17 @@ export interface Pkcs11Profile {
   readonly scope?: string;
   /** True if the device may be in a mode in which triple DES only decrypts. It is tested when it is opened. */
   readonly hasFipsMode?: true;
-  /** True if that mode also forbids decryption with the padding of PKCS#1 v1.5, and ECDH without a KDF. */
+  /** True if that mode also forbids decryption with the padding of PKCS#1 v1.5. */
   readonly limitsPairsInFipsMode?: true;
+  /** Set if ECDH without a KDF depends on a setting of the device. Says in the plan how to allow it. */
+  readonly ecdhAdvice?: string;
+  /** True if HMAC keys can only be generic secrets, because the device refuses types such as CKK_SHA256_HMAC. */
+  readonly lacksHmacTypes?: true;
+  /** True if Ed25519 keys have the type CKK_EC and a mechanism of the vendor. keyferry does not support this form. */
+  readonly hasOwnEd25519?: true;
+  /** Mechanisms (CKM_…) that work although the module does not list them. */
+  readonly unlistedMechanisms?: readonly number[];
+  readonly vendorCodes?: readonly VendorCode[];
   /** A known cause and its remedy, for errors in which the module creates or uses a key and fails without a reason. */
   readonly keyFailureAdvice?: string;
   /** HMAC keys up to this length are known to work. Longer ones are tested. Absent: all lengths work. */

@@ -11,7 +11,7 @@ import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.t
 import { RenewedLogin } from './login/connection.ts';
 import type { SessionPool } from './login/session-pool.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './module/attribute-codec.ts';
-import { asKeyferryError, type CallContext, isGone, isUnexplained } from './module/ckr-errors.ts';
+import { asKeyferryError, type CallContext, isGone, isUnexplained, ONE_SESSION_ADVICE } from './module/ckr-errors.ts';
 import { confirmed } from './module/confirmed-failure.ts';
 import { CKA, ckrName } from './module/constants.ts';
 import {
@@ -23,10 +23,12 @@ import {
   type MechanismInfo,
   type TokenInfo,
 } from './module/cryptoki.ts';
+import { answerOrRefusal, attempt } from './module/optional-calls.ts';
 import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
 import { KeyCache } from './objects/key-cache.ts';
 import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, readFacts } from './objects/key-facts.ts';
 import { ObjectIndex, type ObjectName, parseName, put } from './objects/object-index.ts';
+import { searchObjects } from './objects/search.ts';
 import type { SessionKeyWay } from './operations/session-keys.ts';
 import type { RestrictionMemory } from './probes/restriction-memory.ts';
 import type { ResolvedWrap } from './probes/wrap-probe.ts';
@@ -52,6 +54,8 @@ export interface Abilities {
   canDigestKeys: boolean;
   /** True if triple-DES keys decrypt here, but do not encrypt. False until probes/key-limits.ts has tested it. */
   onlyDecryptsTripleDes: boolean;
+  /** True if AES-ECB decrypts here, but does not encrypt. Other methods then compare keys, where there is a choice. */
+  refusesAesEncryption: boolean;
 }
 
 export type TokenOptions = Pick<
@@ -67,6 +71,7 @@ export type TokenOptions = Pick<
   | 'isProbing'
   | 'restrictionMemory'
   | 'isPinTyped'
+  | 'lacksLogin'
   | 'storesCertificates'
   | 'abilities'
 >;
@@ -89,6 +94,8 @@ export class Token {
   readonly cache = new KeyCache();
   /** True if somebody has entered the PIN at the device. keyferry cannot use keys then that ask for it at each use. */
   readonly isPinTyped: boolean;
+  /** True if the token has a user PIN and keyferry has not logged in, so that private objects may be hidden. */
+  readonly lacksLogin: boolean;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
   readonly storesCertificates: boolean | undefined;
   readonly abilities: Readonly<Omit<Abilities, 'onlyDecryptsTripleDes'>> & Pick<Abilities, 'onlyDecryptsTripleDes'>;
@@ -96,7 +103,7 @@ export class Token {
   salt: Uint8Array | null = null;
   /** The mark of the latest call that had one, which Pkcs11Device sets. It begins the ids of the run's own keys. */
   mark: string | null = null;
-  readonly #mechanismInfos = new Answers<MechanismInfo>();
+  readonly #mechanismInfos = new Answers<MechanismInfo | null>();
   #login: object = {};
   #hasUniqueIds: boolean | null = null;
   #refreshing: Promise<void> | null = null;
@@ -113,6 +120,7 @@ export class Token {
     this.isProbing = options.isProbing;
     this.restrictionMemory = options.restrictionMemory;
     this.isPinTyped = options.isPinTyped;
+    this.lacksLogin = options.lacksLogin;
     this.storesCertificates = options.storesCertificates;
     this.abilities = options.abilities;
   }
@@ -131,9 +139,12 @@ export class Token {
     return this.info.serial;
   }
 
-  /** Asks the device once about each mechanism. Throws CryptokiError. */
-  mechanismInfo(type: number): Promise<MechanismInfo> {
-    return this.#mechanismInfos.get(this, String(type), () => this.module.C_GetMechanismInfo(this.info.slot, type));
+  /** Asks the device once about each mechanism. Returns null if it refuses to answer. Throws CryptokiError. */
+  mechanismInfo(type: number): Promise<MechanismInfo | null> {
+    return this.#mechanismInfos.get(this, String(type), async () => {
+      const answer = await answerOrRefusal(() => this.module.C_GetMechanismInfo(this.info.slot, type));
+      return answer instanceof CryptokiError ? null : answer;
+    });
   }
 
   /** CKA_UNIQUE_ID in hex, or null. Devices can have it from PKCS#11 3.0 on. */
@@ -227,7 +238,19 @@ export class Token {
   /** Searches the device for token objects of a class, and returns their handles. */
   find(keyClass: KeyClass, searchTemplate: readonly Attribute[] = []): Promise<Handle[]> {
     const template = [ulongAttribute(CKA.CLASS, CKO_OF[keyClass]), boolAttribute(CKA.TOKEN, true), ...searchTemplate];
-    return this.pool.use((session) => this.module.findObjects(session, template));
+    return searchObjects(this, template);
+  }
+
+  /**
+   * Called if the module has called these listed keys invalid. They count as deleted only if a new search no longer
+   * finds them, because an inventory would otherwise lack keys that exist.
+   */
+  async requireDeleted(keyClass: KeyClass, handles: readonly Handle[]): Promise<void> {
+    if (handles.length === 0) return;
+    const listed = new Set(await this.find(keyClass));
+    if (!handles.some((handle) => listed.has(handle))) return;
+    const problem = 'the module lists a key, but calls its handle invalid (C_GetAttributeValue)';
+    throw this.fail('device-busy', `${problem}; ${ONE_SESSION_ADVICE}.`);
   }
 
   /**
@@ -285,10 +308,13 @@ export class Token {
     const build = this.index.begin();
     try {
       for (const [keyClass, handles] of await this.findAll()) {
+        const invalid: Handle[] = [];
         await inParallel(handles, this.parallel, async (handle) => {
           const name = await this.#nameForIndex(handle, keyClass);
-          if (name !== undefined) put(build, name, handle);
+          if (name === undefined) invalid.push(handle);
+          else put(build, name, handle);
         });
+        await this.requireDeleted(keyClass, invalid);
         if (keyClass === 'public') this.index.publishPublicKeys(build);
       }
       this.index.finish(build);
@@ -365,7 +391,7 @@ export class Token {
     this.salt = null;
     this.mark = null;
     // Session objects end with their sessions (pkcs11-base §5.6). The login has a session of its own.
-    await Promise.all(this.pool.takeIdle().map((session) => this.module.C_CloseSession(session)));
+    await Promise.all(this.pool.takeIdle().map((session) => attempt(() => this.module.C_CloseSession(session))));
   }
 
   ref(object: ObjectName, fingerprint: Fingerprint | null = null): KeyRef {
@@ -385,7 +411,13 @@ export class Token {
     const translate = (error: unknown): never => {
       const words = typeof operation === 'string' ? operation : operation();
       const { keyFailureAdvice } = this.profile;
-      throw asKeyferryError(error, { device: this.name, operation: words, effect, keyFailureAdvice });
+      throw asKeyferryError(error, {
+        device: this.name,
+        operation: words,
+        effect,
+        keyFailureAdvice,
+        sessions: this.parallel,
+      });
     };
     try {
       const result = work();

@@ -3,7 +3,7 @@
  * them in `allow-lost`. Devices of a kind that knows no restrictions, such as a cloud service, lose all of them.
  * PKCS#11 devices find out which ones they keep.
  */
-import { LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
+import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
 import { type Difference, foreignDifferences } from '../../keys/differences.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import {
@@ -22,7 +22,7 @@ import { type Arguments, block, note } from './action.ts';
 export const allowLost = optional({
   kind: 'string',
   pattern: LOSSES_PATTERN,
-  description: `Restrictions that the new key may lack, with commas between them: ${RESTRICTION_NAMES.join(', ')}. The names of uses are accepted, and count only for the gate`,
+  description: `Restrictions that the new key may lack, with commas between them: ${[...RESTRICTION_NAMES, HMAC_TYPE].join(', ')}. The names of uses are accepted, and count only for the gate`,
 });
 
 export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesIn(text));
@@ -31,7 +31,7 @@ export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesI
  * Names the argument, and the input that sets it in the playbooks that come with keyferry. The value keeps what the
  * operator has allowed already.
  */
-export const allowing = (names: readonly RestrictionName[], allowed = ''): string =>
+export const allowing = (names: readonly string[], allowed = ''): string =>
   `allow-lost (-i allow_lost=${[...new Set([...allowedLosses(allowed), ...names])].filter(Boolean).join(',')})`;
 
 /** `lost`: the restrictions of the source key that the device cannot give to the new key. */

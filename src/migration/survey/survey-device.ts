@@ -9,8 +9,10 @@ import { canReencryptFiles, canRetireKeys } from '../../device/migration-abiliti
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { HMAC_TYPE, hasHmacType } from '../../keys/allowed-losses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
+import { isOfRefusedType } from '../../keys/refused-types.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
@@ -91,6 +93,8 @@ export async function surveyDevice(
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
+    const plans = [...routes.values()].map(({ planned }) => planned);
+    for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, plans);
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
     for (const [target, found] of routes) {
@@ -121,6 +125,14 @@ export async function surveyDevice(
     display.stop();
     await close();
   }
+}
+
+/** A cipher key whose type no destination takes needs a successor, as if it were non-exportable. */
+function withTypeRefusal(key: KeyRecord, plans: readonly PlannedRoutes[]): KeyRecord {
+  if (!key.exportable || key.type !== 'des3' || key.attributes.decrypt !== true) return key;
+  const reasons = plans.map((planned) => planned.of(key)?.reason);
+  const [reason] = reasons;
+  return reason !== undefined && reasons.every(isOfRefusedType) ? { ...key, exportable: false, reason } : key;
 }
 
 const awaitsSuccessor = ({ record, route }: SurveyedKey, ledger: Ledger): boolean =>
@@ -197,12 +209,12 @@ function hasArrivals(ledger: Ledger | undefined): boolean {
 }
 
 /** The inputs with which a playbook accepts all losses. */
-const LOSSES = { allow_lost: RESTRICTION_NAMES.join(','), without_certificates: 'true' } as const;
+const LOSSES = { allow_lost: [...RESTRICTION_NAMES, HMAC_TYPE].join(','), without_certificates: 'true' } as const;
 
 const isBlockedForLoss = ({ action, source, cause }: PlanItem): boolean =>
   action === 'block' &&
   source.kind === 'key' &&
-  (source.record.restrictions !== undefined || cause === 'lost-certificates');
+  (source.record.restrictions !== undefined || hasHmacType(source.record) || cause === 'lost-certificates');
 
 /** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
 async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {

@@ -12,7 +12,7 @@ import { optional } from '../../../schema/shape.ts';
 import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
 import type { Attribute } from '../module/cryptoki.ts';
 import { idleDifferences } from '../probes/key-limits.ts';
-import { temporaryKey } from '../probes/restriction-probe.ts';
+import { temporaryKey } from '../probes/session-objects.ts';
 import { type ArrivingTraits, arrivingTraits, fateOn, type Sample } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';
 

@@ -109,6 +109,7 @@ const placeOf = (certificate: Certificate): string =>
 
 /** Returns the places, of those that are given, at which the token has the certificate. `keyId` is hex. */
 async function placesOn(token: Token, keyId: string, places: readonly string[], isFresh = false): Promise<string[]> {
+  if (places.length === 0) return [];
   const all = await allCertificates(token, !isFresh);
   return places.filter((place) => {
     const [digest, id = keyId] = place.split('/').reverse();

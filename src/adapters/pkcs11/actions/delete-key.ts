@@ -3,6 +3,7 @@
  * another object.
  */
 
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { inWords } from '../../../keys/key-record.ts';
@@ -31,20 +32,21 @@ export const deleteKey = pkcs11Action({
   async reconcile(token, { args }) {
     const { locator } = args.key;
     const { fingerprint } = locator;
+    const salt = saltOf(args.key, token);
     return await token.guard('reading', `look for the ${inWords(locator)}`, async () => {
       const remaining = await lookRepeatedly(token, async () => {
         const matches = await findByName(token, locator);
         const same =
-          fingerprint === null || token.salt === null || matches.length < 2
+          fingerprint === null || salt === null || matches.length < 2
             ? matches
-            : await withFingerprint(token, locator, matches, fingerprint, token.salt);
+            : await withFingerprint(token, locator, matches, fingerprint, salt);
         return same.length === 0 ? undefined : same;
       });
       const [only] = remaining ?? [];
       if (remaining === undefined || only === undefined) return applied(done({}));
       if (remaining.length === 1) {
         // A second call would delete this object, whatever it is.
-        if (!(await isNamesake(token, locator, only))) return ABSENT;
+        if (!(await isNamesake(token, args.key, only))) return ABSENT;
         return ambiguous(
           `${token.name} has another key with the name ${inWords(locator)}, so the key may be deleted already`,
         );

@@ -3,6 +3,7 @@
  * and applications keep secrets in them. So export-data-object counts as plaintext.
  */
 
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import { blocks, done, note } from '../../../device/kit/action.ts';
 import { asObject, key } from '../../../device/kit/arguments.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
@@ -36,9 +37,10 @@ function exportAction(isData: boolean, name: string, summary: string) {
     async preview(token, args) {
       if (args.key === undefined) return [];
       const { locator } = asObject(args.key);
+      const salt = saltOf(args.key, token);
       const problem = problemOf(args.key);
       if (problem !== null || isData) return blocks(problem);
-      const { content } = await token.guard('reading', 'read the objects', () => locateObject(token, locator));
+      const { content } = await token.guard('reading', 'read the objects', () => locateObject(token, locator, salt));
       if (content === null) return [];
       const isCertificate = locator.class === 'certificate' && spkiOfCertificate(content) !== null;
       const trust = await token.guard('reading', 'read the trust flags', () =>
@@ -48,12 +50,13 @@ function exportAction(isData: boolean, name: string, summary: string) {
     },
     async perform(token, { args }) {
       const { locator } = asObject(args.key);
+      const salt = saltOf(args.key, token);
       const what = objectInWords(locator);
-      const found = await token.guard('reading', `read the ${what}`, () => locateObject(token, locator));
+      const found = await token.guard('reading', `read the ${what}`, () => locateObject(token, locator, salt));
       const problem = problemOf(args.key) ?? whyUncopyable(found);
       if (problem !== null || found.content === null)
         throw token.fail('capability-missing', `the ${what} cannot be copied: ${problem}.`);
-      if (hasContent(found, locator, token.salt) === false)
+      if (hasContent(found, locator, salt) === false)
         throw token.fail('key-stale', `the ${what} has other content than when the plan was made.`);
       return done({ content: contentOf(found.content) });
     },

@@ -4,6 +4,7 @@
  */
 
 import type { Outputs, Violation } from '../../../device/adapter.ts';
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
 import { ecFromSpki } from '../../../keys/curve.ts';
@@ -183,9 +184,10 @@ export const importObject = pkcs11Action({
 });
 
 /** The objects that a deletion may mean. A locator without a fingerprint means all that have its name. */
-async function candidatesOf(token: Token, { locator }: ObjectRef, isSearched: boolean) {
+async function candidatesOf(token: Token, ref: ObjectRef, isSearched: boolean) {
+  const { locator } = ref;
   const namesakes = locator.serial === token.serial ? await namesakesOf(token, locator, isSearched) : [];
-  return namesakes.filter((each) => hasContent(each, locator, token.salt) !== false);
+  return namesakes.filter((each) => hasContent(each, locator, saltOf(ref, token)) !== false);
 }
 
 export const deleteObject = pkcs11Action({

@@ -5,6 +5,7 @@
  */
 
 import type { Violation } from '../../../device/adapter.ts';
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import { block, done, type Source } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
 import { fingerprintOf } from '../../../keys/fingerprint.ts';
@@ -47,7 +48,7 @@ const templateFor = (token: Token, like: KeyRef, publicKey: PublicKey) =>
 
 async function isOnToken(token: Token, like: KeyRef, publicKey: PublicKey | undefined): Promise<boolean> {
   const name = { ...targetOf({ like, 'public-key': publicKey }), class: 'public' } as const;
-  const source = sourceOf(like, publicKey, token.salt ?? undefined);
+  const source = sourceOf(like, publicKey, saltOf(like, token) ?? undefined);
   await token.ensureIndexed();
   const handles = token.index.handles(nameOf(name));
   return source !== null && (await withFingerprint(token, name, handles, source.fingerprint, source.salt)).length > 0;

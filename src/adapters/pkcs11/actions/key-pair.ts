@@ -33,7 +33,7 @@ import { sameLabelNotes } from '../objects/locate.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { differences, makeWith, templateOf } from '../objects/template.ts';
 import { UNWRAPPING_PRIVATE, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
-import { lacksCurve, missingCurve } from '../probes/curve-probe.ts';
+import { lacksCurve, missingCurve, ownEd25519 } from '../probes/curve-probe.ts';
 import type { Token } from '../token.ts';
 import { generating } from './generate-key.ts';
 
@@ -95,10 +95,11 @@ export async function pairGenerator(token: Token, kind: PairKind): Promise<numbe
   const words = familyOf(kind);
   const numbers = curve === undefined ? token.profile.rsaKeyPairGen : [numbersOfCurve(curve).generator];
   const generator = numbers.find((number) => token.mechanisms.has(number));
+  if (generator === undefined && curve === 'Ed25519' && token.profile.hasOwnEd25519 === true) return ownEd25519(token);
   if (generator === undefined) return `${token.name} cannot generate ${words} keys`;
   // Modules count the size of Ed25519 keys as 255 bits, 256 bits or 32 bytes, so only a trial can tell.
   if (type === 'other') return generator;
-  const { minKeySize, maxKeySize } = await token.mechanismInfo(generator);
+  const { minKeySize = 0, maxKeySize = 0 } = (await token.mechanismInfo(generator)) ?? {};
   if (bits < minKeySize || (maxKeySize !== 0 && bits > maxKeySize))
     return `${token.name} generates ${words} keys of ${minKeySize} to ${maxKeySize} bits, not ${size}`;
   return curve !== undefined && (await lacksCurve(token, curve)) ? missingCurve(token, curve) : generator;

@@ -9,6 +9,7 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
+import { losesHmacType } from '../../../keys/allowed-losses.ts';
 import { inWords, type KeyAttributes, type KeyRef, keyAttributes, labelHex } from '../../../keys/key-record.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
@@ -21,10 +22,12 @@ import { locate, sameLabelNotes } from '../objects/locate.ts';
 import type { ObjectName } from '../objects/object-index.ts';
 import { differencesAfterSetting, templateOf } from '../objects/template.ts';
 import { mechanismOn } from '../operations/fallbacks.ts';
+import { ecdhFindings } from '../operations/key-agreement.ts';
 import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
-import { lacksCurve, missingCurve, missingEc } from '../probes/curve-probe.ts';
+import { lacksCurve, missingCurve, missingEc, ownEd25519 } from '../probes/curve-probe.ts';
 import { fipsFindings, lengthFindings } from '../probes/key-limits.ts';
+import { lacksHmacType, typeFindings } from '../probes/type-probe.ts';
 import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
 import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
@@ -54,10 +57,11 @@ const input = object({
 type Args = LastingArgsOf<typeof input>;
 
 /** The new key gets the class, type, id and label of `like`. The playbook can choose another id and label. */
-function targetOf({ locator }: KeyRef, { id, label, 'new-id': hasNewId }: Partial<Args>): Target {
+function targetOf({ locator, record }: KeyRef, args: Partial<Args>): Target {
+  const { id, label, 'new-id': hasNewId } = args;
   return {
     classes: [locator.class],
-    type: locator.type,
+    type: losesHmacType(record, args['allow-lost']) ? 'generic-secret' : locator.type,
     id: id?.toLowerCase() ?? (hasNewId === true ? undefined : locator.id),
     label: label === undefined ? locator.label : labelHex(label),
   };
@@ -142,6 +146,8 @@ export async function unwrapBlocks(
   // The source may have said already what is wrong with the key.
   if (unmovable !== null) return record?.exportable === false ? [] : [block(unmovable)];
   const isUsable = token.mechanisms.has(mechanismOfAlgorithm(record?.algorithm) ?? -1);
+  if (!isUsable && curve === 'Ed25519' && token.profile.hasOwnEd25519 === true)
+    return [block(`${ownEd25519(token)}; choose another device, or list the key under leave`)];
   if (!isUsable) return [block(`${token.name} does not support ${record?.algorithm} keys`)];
   const unable = isToTest && record?.exportable ? await curveRefusal(token, wrap, record.algorithm) : null;
   return unable === null ? [] : [blockMechanism(unable)];
@@ -156,11 +162,17 @@ export const unwrapKey = pkcs11Creation({
       const lengths = await Promise.all(
         calls.map(({ like }) => (like?.record ? lengthFindings(token, like.record) : [])),
       );
+      const lackTypes = await Promise.all(calls.map(({ like }) => lacksHmacType(token, like?.record)));
       const open = calls.flatMap((args, index) => {
         const target = args.like === undefined ? undefined : targetOf(args.like, args);
         // Without an id, the playbook asks for a second copy, so an existing copy does not matter.
         if (all[index]?.length !== 0 || args.like === undefined || target?.id === undefined) return [];
-        return [{ index, locator: args.like.locator, arriving: nameFor({ ...target, id: target.id }) }];
+        // A copy that an earlier run has made as a generic secret needs no new consent.
+        const type = lackTypes[index] ? 'generic-secret' : target.type;
+        const { locator, record } = args.like;
+        return [
+          { index, locator, algorithm: record?.algorithm, arriving: nameFor({ ...target, type, id: target.id }) },
+        ];
       });
       const duplicates = await duplicatesOn(token, salt).findings(open);
       open.forEach(({ index }, position) => {
@@ -173,15 +185,23 @@ export const unwrapKey = pkcs11Creation({
           : [
               ...(await restrictionFindings(token, like.locator, { like, ...more })),
               ...(await keptFindings(token, { like, ...more })),
+              ...(like.record ? await typeFindings(token, like.record, more['allow-lost']) : []),
+              ...(like.record ? await ecdhFindings(token, like.record) : []),
             ],
       );
       const uses = calls.map(({ like }) =>
         like?.record === undefined ? [] : fipsFindings(token, like.record, like.locator.fingerprint),
       );
       return all.map((findings, index) =>
-        findings.length > 0
+        findings.some(({ level }) => level !== 'note')
           ? findings
-          : [...(lengths[index] ?? []), ...(losses[index] ?? []), ...(uses[index] ?? []), ...(notes[index] ?? [])],
+          : [
+              ...findings,
+              ...(lengths[index] ?? []),
+              ...(losses[index] ?? []),
+              ...(uses[index] ?? []),
+              ...(findings.length === 0 ? (notes[index] ?? []) : []),
+            ],
       );
     });
   },

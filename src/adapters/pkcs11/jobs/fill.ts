@@ -15,7 +15,7 @@ import { CryptokiError } from '../module/cryptoki.ts';
 import { createCertificate } from '../objects/certificates.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { templateOf } from '../objects/template.ts';
-import { canSign, sign } from '../operations/signature.ts';
+import { canSign, hashFor, sign } from '../operations/signature.ts';
 import type { Token } from '../token.ts';
 
 type SecretType = Exclude<FillRequest['type'], PairType>;
@@ -112,10 +112,10 @@ async function pairMaker(token: Token, name: PairType): Promise<(sample: Sample)
     token.index.add({ class: 'public', type, id, label }, publicKey);
     token.index.add({ class: 'private', type, id, label }, privateKey);
     if (!hasCertificates) return;
-    const algorithm = { type: type === 'other' ? 'ed25519' : type, hash: 'sha256' } as const;
+    const algorithm = { type: type === 'other' ? 'ed25519' : type, hash: hashFor(kind) } as const;
     const spki = await spkiAt(token, publicKey, 'public');
     const toSign = certificateToSign({ label: text, spki, algorithm, now: new Date() });
-    const signature = await sign(token, { handle: privateKey, type }, toSign);
+    const signature = await sign(token, { handle: privateKey, type }, toSign, algorithm.hash);
     const certificate = { der: withSignature(toSign, { ...algorithm, signature }), label };
     try {
       await createCertificate(token, certificate, id);

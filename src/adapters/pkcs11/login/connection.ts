@@ -9,16 +9,10 @@
 import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { boolAttribute, boolAttributes, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
-import {
-  asKeyferryError,
-  isDoubtful,
-  isGone,
-  isNotLoggedIn,
-  isSessionGone,
-  isTemplateRefusal,
-} from '../module/ckr-errors.ts';
+import { asKeyferryError, isDoubtful, isGone, isNotLoggedIn, isSessionGone } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, type Cryptoki, CryptokiError, type Handle, type SlotId } from '../module/cryptoki.ts';
+import { firstAnswer } from '../module/optional-calls.ts';
 
 /**
  * A call that failed because the login had ended. keyferry has logged in again, so the work can be repeated from the
@@ -31,11 +25,10 @@ export interface ConnectionOptions {
   readonly device: string;
   readonly module: Cryptoki;
   readonly slot: SlotId;
-  /** Logs in if the token needs a login. `session` is the handle that the vendor's module has returned. */
-  readonly logIn: (session: Handle) => Promise<void>;
+  /** Returns false if the token is used without a login. `session` is the module's own handle. */
+  readonly logIn: (session: Handle) => Promise<boolean>;
   /** Logs in for one operation with a key that asks for the PIN at each use. */
   readonly authorise: (session: Handle) => Promise<void>;
-  readonly isLoginRequired: boolean;
   /** True if temporary session keys may be created. */
   readonly isProbing: boolean;
   /** The module gets only one of these calls at a time, in whichever session. */
@@ -138,7 +131,8 @@ export class Connection {
   /** The module's handles of all objects that this login has begun to delete. */
   readonly #deleted = new Set<Handle>();
   readonly #serialCalls = oneAtATime();
-  #canSearchPrivate = true;
+  #hasLogin = true;
+  #searchesByClass = false;
   #callsUnderWay = 0;
   #whenQuiet: () => void = () => undefined;
 
@@ -158,7 +152,7 @@ export class Connection {
   /** Opens the first session and logs in. */
   async open(): Promise<void> {
     this.#anchor = await this.#openSession();
-    await this.#options.logIn(withoutLogin(this.#anchor));
+    this.#hasLogin = await this.#options.logIn(withoutLogin(this.#anchor));
   }
 
   /** False after the session was closed or lost. */
@@ -262,8 +256,14 @@ export class Connection {
 
   /** The result of a search proves itself if it contains a private object. */
   async #couldSeeAll(session: Handle, found: readonly Handle[]): Promise<boolean> {
-    if (!this.#options.isLoginRequired) return true;
+    if (!this.#hasLogin) return true;
     return this.#hasWitness(found) || (await this.#isLoggedIn(session, true));
+  }
+
+  /** A search by class may miss the witness, and find only keys that are not private. */
+  #withWitness(found: readonly Handle[]): readonly Handle[] {
+    if (this.#witness === null || !this.#searchesByClass || this.#hasWitness(found)) return found;
+    return [...found, withoutLogin(this.#witness)];
   }
 
   #hasWitness(found: readonly Handle[]): boolean {
@@ -276,12 +276,13 @@ export class Connection {
    */
   async #isLoggedIn(session: Handle, isAfterSearch = false): Promise<boolean> {
     try {
-      const objects = await this.#findWitnesses(session);
-      if (!this.#options.isLoginRequired || (isAfterSearch && this.#hasWitness(objects))) return true;
+      const found = await this.#findWitnesses(session);
+      if (!this.#hasLogin || (isAfterSearch && this.#hasWitness(found))) return true;
+      const objects = this.#withWitness(found);
       // Some modules cannot read every object, so another one may have to prove the login.
       let failure: unknown = null;
       for (const object of objects) {
-        const isPrivate = await this.#isPrivate(session, object).catch((error: unknown) => {
+        const isPrivate = await this.#hasFlag(session, object, CKA.PRIVATE).catch((error: unknown) => {
           if (isDoubtful(error)) throw error;
           failure = error;
           return false;
@@ -303,28 +304,32 @@ export class Connection {
     }
   }
 
-  /** Returns some token objects that are probably private. Not every module can search by CKA_PRIVATE. */
-  async #findWitnesses(session: Handle): Promise<readonly Handle[]> {
+  /** Returns some token objects that are probably private. Not every module can search by CKA_PRIVATE or CKA_TOKEN. */
+  #findWitnesses(session: Handle): Promise<readonly Handle[]> {
     const find = async (template: readonly Attribute[]): Promise<readonly Handle[]> =>
       (await this.#call('findObjects', session, template, WITNESSES)) as readonly Handle[];
-    if (this.#canSearchPrivate) {
-      try {
-        return await find(PRIVATE_OBJECTS);
-      } catch (error) {
-        const isBad = error instanceof CryptokiError && error.value === CKR.ARGUMENTS_BAD;
-        if (!isBad && !isTemplateRefusal(error)) throw error;
-        this.#canSearchPrivate = false;
-      }
-    }
-    const objects = this.#witness === null ? [] : [withoutLogin(this.#witness)];
-    for (const keyClass of [CKO.SECRET_KEY, CKO.PRIVATE_KEY])
-      objects.push(...(await find([boolAttribute(CKA.TOKEN, true), ulongAttribute(CKA.CLASS, keyClass)])));
-    return objects;
+    const findKeys = async (more: readonly Attribute[]): Promise<readonly Handle[]> => {
+      this.#searchesByClass = true;
+      const objects: Handle[] = [];
+      for (const keyClass of [CKO.SECRET_KEY, CKO.PRIVATE_KEY])
+        objects.push(...(await find([...more, ulongAttribute(CKA.CLASS, keyClass)])));
+      return objects;
+    };
+    const readKeys = async (): Promise<readonly Handle[]> => {
+      const stored: Handle[] = [];
+      for (const key of await findKeys([])) if (await this.#hasFlag(session, key, CKA.TOKEN)) stored.push(key);
+      return stored;
+    };
+    return firstAnswer(this, 'witnesses', [
+      () => find(PRIVATE_OBJECTS),
+      () => findKeys([boolAttribute(CKA.TOKEN, true)]),
+      readKeys,
+    ]);
   }
 
-  async #isPrivate(session: Handle, object: Handle): Promise<boolean> {
+  async #hasFlag(session: Handle, object: Handle, type: number): Promise<boolean> {
     try {
-      const readings = await this.#call('C_GetAttributeValue', session, object, [CKA.PRIVATE]);
+      const readings = await this.#call('C_GetAttributeValue', session, object, [type]);
       const [reading] = readings as Awaited<ReturnType<Cryptoki['C_GetAttributeValue']>>;
       return boolOf(reading?.value ?? null) === true;
     } catch (error) {
@@ -342,9 +347,11 @@ export class Connection {
     if (this.#options.isProbing) {
       try {
         const key = await this.#call('C_GenerateKey', session, { type: CKM.AES_KEY_GEN }, PRIVATE_SESSION_KEY);
-        const isPrivate = await this.#isPrivate(session, key as Handle);
-        await this.#call('C_DestroyObject', session, key);
-        if (isPrivate) return true;
+        try {
+          if (await this.#hasFlag(session, key as Handle, CKA.PRIVATE)) return true;
+        } finally {
+          await this.#call('C_DestroyObject', session, key);
+        }
       } catch (error) {
         if (!(error instanceof CryptokiError) || isDoubtful(error)) throw error;
       }

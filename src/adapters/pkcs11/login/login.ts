@@ -16,6 +16,7 @@ import { withLock } from '../../../storage/lock.ts';
 import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
 import { CKF, CKR, CKU, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError, type Handle, type TokenInfo } from '../module/cryptoki.ts';
+import { demandsLogin, NO_SUCH_LOGIN } from './login-need.ts';
 
 /** Logs in to a token, and remembers refused PINs. */
 export interface LoginGuard {
@@ -65,8 +66,7 @@ const NOT_TRIED: ReadonlySet<number> = new Set([
   CKR.SESSION_HANDLE_INVALID,
   CKR.TOKEN_NOT_PRESENT,
   CKR.TOKEN_NOT_RECOGNIZED,
-  CKR.USER_PIN_NOT_INITIALIZED,
-  CKR.USER_TYPE_INVALID,
+  ...NO_SUCH_LOGIN,
   CKR.CRYPTOKI_NOT_INITIALIZED,
   0x104, // CKR_USER_ANOTHER_ALREADY_LOGGED_IN
 ]);
@@ -166,6 +166,8 @@ async function guardedLogin(attempt: Attempt): Promise<void> {
 const PIN_PAD =
   'This token has a PIN pad. If the PIN has to be entered there, delete "pin:" from its entry in the devices file.';
 
+const NO_LOGIN = 'If this token has no login at all, delete "pin:" from its entry in the devices file.';
+
 const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
 
 async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise<KeyferryError> {
@@ -193,6 +195,8 @@ async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise
         : {}),
     });
   }
+  // A token that demands no login may refuse one with any code.
+  if (!demandsLogin(token)) await memory.remember(account, pin, options.device, 'refused');
   return loginError(
     attempt,
     'device-unreachable',
@@ -240,7 +244,13 @@ const lockedError = (attempt: Subject, native?: { readonly name: string; readonl
 function loginError(attempt: Subject, code: ErrorCode, what: string, details: ErrorDetails = {}): KeyferryError {
   const { token, options } = attempt;
   const subject = `Device ${options.device}: token "${token.label}" (serial ${token.serial})`;
-  return new KeyferryError(code, `${subject} ${what}`, { device: options.device, operation: 'C_Login', ...details });
+  const error = new KeyferryError(code, `${subject} ${what}`, {
+    device: options.device,
+    operation: 'C_Login',
+    ...details,
+  });
+  if (demandsLogin(token)) return error;
+  return new KeyferryError(code, error.message, { ...error.toRecord(), hint: `${error.hint} ${NO_LOGIN}` });
 }
 
 /** The file name is a hash, because a serial number can contain any character. */

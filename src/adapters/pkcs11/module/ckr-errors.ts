@@ -3,7 +3,7 @@
  * operators, and whether a changing call that ended with it can have changed the device. Source: pkcs11-base §5.1 of
  * the versions 2.40 to 3.2. Argument, template and permission errors create nothing. After CKR_FUNCTION_FAILED, the
  * call "may not have been a total failure either". The table has all values of the standard. For a vendor's own value,
- * the outcome is unknown.
+ * the outcome is unknown, unless the profile of the device explains it (vendor-errors.ts).
  */
 
 import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
@@ -11,6 +11,7 @@ import { doubtIf } from '../../../errors/doubt.ts';
 import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CKR, ckrName } from './constants.ts';
 import { CryptokiError } from './cryptoki.ts';
+import { VendorError } from './vendor-errors.ts';
 
 interface Meaning {
   readonly code: ErrorCode;
@@ -179,6 +180,8 @@ export interface CallContext {
   readonly effect: 'reading' | 'changing' | 'checking';
   /** See `Pkcs11Profile.keyFailureAdvice`. */
   readonly keyFailureAdvice?: string | undefined;
+  /** The number of sessions that keyferry may use on the device. */
+  readonly sessions?: number;
 }
 
 /** The calls that create or use a key. */
@@ -187,6 +190,12 @@ const KEY_CALLS = /^C_(GenerateKey|CreateObject|WrapKey|UnwrapKey|DeriveKey|Dige
 /** Returns a clause for the message. It is no hint, because the engine replaces the hint of a reconciled call. */
 export const adviceFor = (error: CryptokiError, keyFailureAdvice: string | undefined): string =>
   keyFailureAdvice !== undefined && KEY_CALLS.test(error.call) && isUnexplained(error) ? `; ${keyFailureAdvice}` : '';
+
+/** Returns the value that the module itself has returned, with its name. */
+export function nativeOf(error: CryptokiError): { readonly name: string; readonly value: number } {
+  if (error instanceof VendorError) return { name: error.code.name, value: error.code.value };
+  return { name: ckrName(error.value), value: error.value };
+}
 
 /** Turns an error of a module into the error that operators see. Any other error is a bug and is returned unchanged. */
 export function asKeyferryError(error: unknown, context: CallContext): unknown {
@@ -198,22 +207,24 @@ export function asKeyferryError(error: unknown, context: CallContext): unknown {
   const isUnread = error.call === 'C_GetAttributeValue' && isFailedRead(error);
   const code = isReading && (meaning.code === 'outcome-unknown' || isUnread) ? 'device-busy' : meaning.code;
   const outcome = isReading ? 'not-applied' : context.effect === 'checking' ? 'unknown' : meaning.outcome;
-  const name = ckrName(error.value);
+  const native = nativeOf(error);
+  const words = error instanceof VendorError ? error.code.words : meaning.words;
   const changed = doubtIf(outcome === 'unknown');
   // SoftHSM is such a device.
   const guess =
     error.call === 'C_UnwrapKey' && isUnexplained(error)
       ? '; some devices fail like this if the wrapped key is damaged or belongs to another key'
       : '';
-  const advice = adviceFor(error, context.keyFailureAdvice);
+  const mayBeOfOtherSession = meaning.code === 'key-not-found' && (context.sessions ?? 1) > 1;
+  const advice = mayBeOfOtherSession ? `; ${ONE_SESSION_ADVICE}` : adviceFor(error, context.keyFailureAdvice);
   return new KeyferryError(
     code,
-    `${context.device}: could not ${context.operation}: ${meaning.words}${guess}${advice} (${error.call}: ${name}).${changed}`,
+    `${context.device}: could not ${context.operation}: ${words}${guess}${advice} (${error.call}: ${native.name}).${changed}`,
     {
       outcome,
       device: context.device,
       operation: error.call,
-      native: { name, value: error.value },
+      native,
       cause: error,
       scope: meaning.scope,
     },
@@ -310,10 +321,11 @@ export function mayPass(error: unknown): error is CryptokiError {
  * answers CKR_ATTRIBUTE_VALUE_INVALID for an object whose class is not written yet.
  */
 export const isFailedRead = (error: unknown): error is CryptokiError =>
-  error instanceof CryptokiError &&
-  !isDoubtful(error) &&
-  MEANINGS.get(error.value)?.code !== 'device-lost' &&
-  error.value !== CKR.ATTRIBUTE_VALUE_INVALID;
+  isRefusal(error) && error.value !== CKR.ATTRIBUTE_VALUE_INVALID;
+
+/** True for every failure of a call after which the device, the login and the object still exist. */
+export const isRefusal = (error: unknown): error is CryptokiError =>
+  error instanceof CryptokiError && !isDoubtful(error) && MEANINGS.get(error.value)?.code !== 'device-lost';
 
 export const isNotLoggedIn = (error: unknown): boolean =>
   error instanceof CryptokiError && error.value === CKR.USER_NOT_LOGGED_IN;
@@ -343,3 +355,6 @@ export const isDoubtful = (error: unknown): boolean => error instanceof Cryptoki
  * error.
  */
 export const isGone = (error: unknown): boolean => error instanceof CryptokiError && GONE.has(error.value);
+
+export const ONE_SESSION_ADVICE =
+  'if the module accepts a handle only in the session that has found it, set sessions: 1 in the devices file';

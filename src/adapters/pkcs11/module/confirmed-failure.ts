@@ -7,8 +7,9 @@ import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
 import { asKeyferryError, isUnexplained, mayPass } from './ckr-errors.ts';
-import { CKA, CKM } from './constants.ts';
+import { CKA, CKM, CKO } from './constants.ts';
 import { CryptokiError } from './cryptoki.ts';
+import { attempt } from './optional-calls.ts';
 import { withRetry } from './retried-reads.ts';
 import { isSoftHsm } from './softhsm-searches.ts';
 
@@ -34,9 +35,16 @@ export async function confirmed<T>(token: Token, kind: Work, work: () => Promise
 /** Calls that fail at the same time share one test, so that the tests do not add to the load. */
 const TESTS = new Answers<boolean>(() => false);
 
-function isAnswering(token: Token, kind: Work): Promise<boolean> {
+/** True if the device does this kind of work at the moment. */
+export function isAnswering(token: Token, kind: Work | 'searches'): Promise<boolean> {
+  if (kind === 'searches') return TESTS.get(token, kind, () => canSearch(token));
   const start = kind === 'keys' && token.isProbing ? canEncrypt : canReadAny;
   return TESTS.get(token, kind, () => start(token));
+}
+
+async function canSearch({ pool, module }: Token): Promise<boolean> {
+  const template = [ulongAttribute(CKA.CLASS, CKO.SECRET_KEY)];
+  return (await attempt(() => pool.use((session) => module.findObjects(session, template, 1)))) !== null;
 }
 
 /** Several, because some of them may be unreadable themselves. */
@@ -76,7 +84,7 @@ async function canEncrypt(token: Token): Promise<boolean> {
     try {
       await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, key, new Uint8Array(16)));
     } finally {
-      await withRetry(() => token.destroy(key));
+      await attempt(() => token.destroy(key));
     }
     return true;
   } catch (error) {

@@ -105,6 +105,9 @@ export const CKM = {
   RSA_PKCS: 0x1,
   RSA_PKCS_OAEP: 0x9,
   RSA_X9_31_KEY_PAIR_GEN: 0xa,
+  SHA256_RSA_PKCS: 0x40,
+  SHA384_RSA_PKCS: 0x41,
+  SHA512_RSA_PKCS: 0x42,
   DES3_KEY_GEN: 0x131,
   DES3_ECB: 0x132,
   DES3_CBC: 0x133,
@@ -155,6 +158,9 @@ export const LUNA_CKM = {
   AES_KW: 0x80000170,
   AES_KWP: 0x80000171,
 } as const;
+
+/** Return values of Thales Luna (joelhockey/jacknji11, CKR.java; ThalesGroup/pycryptoki, defines.py). */
+export const LUNA_CKR = { CONTAINER_OBJECT_STORAGE_FULL: 0x8000002c, KEY_NOT_ACTIVE: 0x80000136 } as const;
 
 export const CKG = { MGF1_SHA1: 1, MGF1_SHA256: 2, MGF1_SHA384: 3, MGF1_SHA512: 4, MGF1_SHA224: 5 } as const;
 

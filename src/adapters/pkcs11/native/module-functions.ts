@@ -4,6 +4,7 @@
  */
 import type * as Koffi from 'koffi';
 import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
+import { configureKoffi } from '../../../storage/koffi-settings.ts';
 import { CKG, CKM, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Mechanism } from '../module/cryptoki.ts';
 import { decodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';
@@ -49,14 +50,6 @@ const FUNCTIONS = {
 
 export type FunctionName = keyof typeof FUNCTIONS;
 type Argument = bigint | number;
-
-/** Asynchronous calls run on a stack of 128 KiB by default, which is too small for some modules. */
-const ASYNC_STACK_BYTES = 8 * 1024 * 1024;
-/**
- * The largest values that koffi accepts. A call waits in koffi's queue only if more sessions work than there are
- * threads.
- */
-const ASYNC_LIMITS = { resident_async_pools: 32, max_async_calls: 4096 };
 
 /** koffi unloads a library when its object is garbage-collected, even if its functions are still in use. */
 const loadedLibraries: Koffi.LibraryHandle[] = [];
@@ -107,9 +100,7 @@ export class ModuleFunctions {
     this.#device = device;
     this.#koffi = koffi;
     this.#calls = calls;
-    // koffi accepts settings only before it has loaded its first library.
-    if (koffi.config().async_stack_size !== ASYNC_STACK_BYTES)
-      koffi.config({ async_stack_size: ASYNC_STACK_BYTES, ...ASYNC_LIMITS });
+    configureKoffi(koffi);
     const library = hasOwnLibraries ? loadWithOwnLibraries(koffi, path) : koffi.load(path, { lazy: true });
     loadedLibraries.push(library);
     const getFunctionList = library.func('C_GetFunctionList', 'uint64_t', ['uint64_t']);

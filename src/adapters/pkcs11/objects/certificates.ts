@@ -11,29 +11,19 @@ import type { Certificate } from '../../../formats/certificates/certificates.ts'
 import { labelText } from '../../../keys/key-record.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
 import { addTo } from '../../../lists-by-key.ts';
-import { boolAttribute, bytesOf, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
+import { hexOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
-import { CKA, CKO } from '../module/constants.ts';
-import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { CKA } from '../module/constants.ts';
+import type { Handle } from '../module/cryptoki.ts';
 import type { PartialReading } from '../module/retried-reads.ts';
 import { type ArrivingObject, sampleOf, templateWith } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';
-import { findObjectsOf } from './class-search.ts';
+import { certificateTemplate, X_509_TYPE } from './certificate-template.ts';
+import { FailedSearch, findObjectsOf } from './class-search.ts';
 import { createObject } from './template.ts';
 import { traitsIn, traitTypes } from './traits.ts';
 
 type Stored = Required<Certificate>;
-
-/** CKC_X_509, the value of CKA_CERTIFICATE_TYPE. */
-const X_509 = 0;
-
-const X_509_TYPE = ulongAttribute(CKA.CERTIFICATE_TYPE, X_509);
-
-const X_509_OBJECTS: readonly Attribute[] = [
-  ulongAttribute(CKA.CLASS, CKO.CERTIFICATE),
-  X_509_TYPE,
-  boolAttribute(CKA.TOKEN, true),
-];
 
 /** How long a list of the certificates is used before the token is searched again. */
 const MAX_AGE_MS = 30_000;
@@ -202,7 +192,11 @@ class CertificateList {
   async #search(): Promise<void> {
     const startedAtMs = performance.now();
     const earlierHandles = [...this.#certificates.keys()];
-    const handles = await findObjectsOf(this.#token, 'certificate', [X_509_TYPE]);
+    const handles = await findObjectsOf(this.#token, 'certificate', [X_509_TYPE]).catch((error: unknown) => {
+      // The operator has said that there are none. `check` still reports that it could not list them.
+      if (error instanceof FailedSearch && this.#token.storesCertificates === false) return [];
+      throw error;
+    });
     const existing = new Set(handles);
     for (const handle of earlierHandles) if (!existing.has(handle)) this.#certificates.delete(handle);
     if (this.#certificates.size < earlierHandles.length) this.#token.index.hasDiffered = true;
@@ -284,20 +278,6 @@ export const expireCertificates = (token: Token): void => listOn(token).expire()
 /** Deletes the certificates for which `isWanted` returns true. Each of them has an id. Throws CryptokiError. */
 export const deleteStoredCertificates = (token: Token, isWanted: (certificate: Stored) => boolean): Promise<void> =>
   listOn(token).delete(isWanted);
-
-export function certificateTemplate({ der, label }: Certificate, id: string): readonly Attribute[] {
-  const { serial, issuer, subject } = certificateFields(der);
-  return [
-    ...X_509_OBJECTS,
-    { type: CKA.ID, value: bytesOf(id) },
-    { type: CKA.LABEL, value: bytesOf(label) },
-    { type: CKA.SUBJECT, value: subject },
-    // The standard makes these two optional, and NSS requires them.
-    { type: CKA.ISSUER, value: issuer },
-    { type: CKA.SERIAL_NUMBER, value: serial },
-    { type: CKA.VALUE, value: der },
-  ];
-}
 
 /** Adds the traits of the certificate to its template. `id` is hex. Throws CryptokiError. */
 export function arrivingCertificate(token: Token, certificate: Certificate, id: string): Promise<ArrivingObject> {

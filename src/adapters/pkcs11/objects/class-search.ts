@@ -4,11 +4,13 @@
  */
 import type { ObjectClass } from '../../../keys/key-record.ts';
 import { boolAttribute, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
-import { isFailedRead, isTemplateRefusal, isUnexplained, mayPass } from '../module/ckr-errors.ts';
-import { confirmed } from '../module/confirmed-failure.ts';
+import { isRefusal, isTemplateRefusal, mayPass } from '../module/ckr-errors.ts';
+import { isAnswering } from '../module/confirmed-failure.ts';
 import { CKA, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { attempt } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
+import { searchDirectly, searchObjects } from './search.ts';
 
 /** other: the objects of all classes that keyferry does not know. */
 export type SearchedClass = ObjectClass | 'other';
@@ -37,16 +39,13 @@ export class FailedSearch extends CryptokiError {
 
 /** `objectClass` is a CKO_… number. Throws CryptokiError. */
 export async function searchClass(token: Token, objectClass: number, more: readonly Attribute[]): Promise<Handle[]> {
-  const search = (attributes: readonly Attribute[]): Promise<Handle[]> =>
-    token.pool.use((session) =>
-      token.module.findObjects(session, [ulongAttribute(CKA.CLASS, objectClass), ...attributes]),
-    );
+  const ofClass = ulongAttribute(CKA.CLASS, objectClass);
   try {
-    return await search(more);
+    return await searchObjects(token, [ofClass, ...more]);
   } catch (error) {
     if (!isTemplateRefusal(error)) throw error;
     // The refusal may concern another attribute. Only the class is left in this template, so the answer is about it.
-    const all = await search([]).catch((second: unknown) => {
+    const all = await searchDirectly(token, [ofClass]).catch((second: unknown) => {
       if (second instanceof CryptokiError && second.value === CKR.ATTRIBUTE_VALUE_INVALID) return [];
       throw second;
     });
@@ -63,20 +62,21 @@ export async function findObjectsOf(
 ): Promise<Handle[]> {
   const template = [boolAttribute(CKA.TOKEN, true), ...more];
   try {
-    return await confirmed(token, 'attributes', () =>
-      searched === 'other'
-        ? token.pool.use((session) => token.module.findObjects(session, template))
-        : searchClass(token, CKO_OF[searched], template),
-    );
+    return await (searched === 'other'
+      ? searchObjects(token, template)
+      : searchClass(token, CKO_OF[searched], template));
   } catch (error) {
-    throw error instanceof CryptokiError && isLasting(error) ? new FailedSearch(searched, error) : error;
+    if (!isRefusal(error)) throw error;
+    if (!mayPass(error)) throw new FailedSearch(searched, error);
+    if (!(await isAnswering(token, 'searches'))) throw error;
+    // The device may have been busy until a moment ago.
+    const ofClass = searched === 'other' ? [] : [ulongAttribute(CKA.CLASS, CKO_OF[searched])];
+    const handles = await attempt(() => searchDirectly(token, [...ofClass, ...template]));
+    if (handles === null) throw new FailedSearch(searched, error);
+    return handles;
   }
 }
 
 /** Like `findObjectsOf` for a whole class, but a shared reading searches only once. */
 export const listObjectsOf = (token: Token, searched: SearchedClass): Promise<readonly Handle[]> =>
   token.list(searched === 'public-key' ? 'public' : searched, () => findObjectsOf(token, searched));
-
-/** `confirmed` has seen the device answer other calls before it passes on an error without a reason. */
-const isLasting = (error: unknown): boolean =>
-  isUnexplained(error) || isTemplateRefusal(error) || (isFailedRead(error) && !mayPass(error));

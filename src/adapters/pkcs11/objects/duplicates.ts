@@ -12,7 +12,7 @@ import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/finge
 import { inWords, KEY_TYPES, type KeyClass, type Locator } from '../../../keys/key-record.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
-import { fingerprintKey } from '../operations/fingerprints.ts';
+import { asHmacKey, fingerprintKey } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 import { nameOf, type ObjectName, parseName } from './object-index.ts';
 
@@ -21,6 +21,12 @@ interface Copy {
   readonly name: string;
   /** The source key (class, type, id and label) that this copy is counted for, or null. */
   matchedSource: string | null;
+}
+
+interface SourceKey {
+  readonly locator: Locator;
+  readonly algorithm?: string | undefined;
+  readonly arriving: ObjectName;
 }
 
 const NO_SALT = new Uint8Array(0);
@@ -78,12 +84,12 @@ class DuplicateSearch {
   }
 
   /** Returns one list of findings for each source key. `arriving` is the name that the key will have on the target. */
-  async findings(
-    sources: readonly { readonly locator: Locator; readonly arriving: ObjectName }[],
-  ): Promise<Finding[][]> {
-    for (const { locator } of sources) {
+  async findings(sources: readonly SourceKey[]): Promise<Finding[][]> {
+    for (const { locator, algorithm, arriving } of sources) {
+      const hmac = arriving.type === locator.type ? undefined : algorithm;
       if (locator.fingerprint !== null && this.salt.length > 0)
-        await this.#search(locator.fingerprint.method, locator.class);
+        for (const each of new Set([undefined, hmac]))
+          await this.#search(locator.fingerprint.method, locator.class, each);
     }
     const claims = sources.map(({ locator, arriving }) => this.#claim(locator, arriving, true));
     return sources.map(({ locator, arriving }, index) => {
@@ -150,18 +156,21 @@ class DuplicateSearch {
     return this.#ids;
   }
 
-  #search(method: FingerprintMethod, keyClass: KeyClass): Promise<void> {
-    const scope = `${method}/${keyClass}`;
-    const running = this.#searched.get(scope) ?? this.#fingerprintAll(method, keyClass);
+  /** With `hmac`, generic secrets count as HMAC keys of that type. */
+  #search(method: FingerprintMethod, keyClass: KeyClass, hmac?: string): Promise<void> {
+    const scope = `${method}/${keyClass}/${hmac}`;
+    const running = this.#searched.get(scope) ?? this.#fingerprintAll(method, keyClass, hmac);
     this.#searched.set(scope, running);
     return running;
   }
 
-  async #fingerprintAll(method: FingerprintMethod, keyClass: KeyClass): Promise<void> {
-    const entries = [...this.#token.index.entries()].filter(([name]) => name.startsWith(`${keyClass}/`));
+  async #fingerprintAll(method: FingerprintMethod, keyClass: KeyClass, hmac?: string): Promise<void> {
+    const kind = hmac === undefined ? `${keyClass}/` : `${keyClass}/generic-secret/`;
+    const entries = [...this.#token.index.entries()].filter(([name]) => name.startsWith(kind));
     await inParallel(entries, this.#token.parallel, async ([name, handle]) => {
-      const facts = await this.#token.factsIfThere(handle, keyClass);
-      if (facts === undefined) return;
+      const own = await this.#token.factsIfThere(handle, keyClass);
+      if (own === undefined) return;
+      const facts = hmac === undefined ? own : asHmacKey(own, hmac);
       const fingerprint = await fingerprintKey(this.#token, facts, this.salt, [method]);
       if (fingerprint === null) return;
       const place = `${method}/${keyClass}/${facts.type}/${fingerprint.value}`;

@@ -10,7 +10,7 @@ import type { NamedCurve } from '../../../keys/key-record.ts';
 import { boolAttribute, boolAttributes, boolOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
-import { attempt, discard } from '../probes/wrap-probe.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 

@@ -6,6 +6,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Finding } from '../../../device/adapter.ts';
+import { saltOf } from '../../../device/kit/acting-device.ts';
 import type { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../../keys/fingerprint.ts';
 import { inWords, type KeyClass, type KeyRef, type Locator, labelHex } from '../../../keys/key-record.ts';
@@ -13,7 +14,7 @@ import { bytesOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
-import { fingerprintKey } from '../operations/fingerprints.ts';
+import { fingerprintKey, withAnyHash } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 import type { KeyFacts } from './key-facts.ts';
 import { labelUses, nameOf, type ObjectName } from './object-index.ts';
@@ -67,13 +68,15 @@ async function withUniqueId(
  * True if an object with the name of a key is certainly not this key. An object without a fingerprint may be the key,
  * because the key may have lost the use that the fingerprint needs.
  */
-export async function isNamesake(token: Token, locator: Locator, handle: Handle): Promise<boolean> {
+export async function isNamesake(token: Token, key: KeyRef, handle: Handle): Promise<boolean> {
+  const { locator } = key;
+  const salt = saltOf(key, token);
   const { uniqueId, fingerprint } = locator;
   const ownId = uniqueId === undefined ? null : await token.uniqueIdOf(handle);
   if (ownId !== null) return ownId !== uniqueId;
-  if (fingerprint === null || token.salt === null) return false;
+  if (fingerprint === null || salt === null) return false;
   token.cache.forgetFingerprint(handle);
-  const own = await cachedFingerprint(token, locator, handle, fingerprint, token.salt);
+  const own = await cachedFingerprint(token, locator, handle, fingerprint, salt);
   return own !== null && own.value !== fingerprint.value;
 }
 
@@ -97,7 +100,7 @@ async function chooseByFingerprint(
   const ambiguous = (why: string) =>
     token.fail('key-ambiguous', `${handles.length} objects have the name ${inWords(locator)} and ${why}.`);
   if (locator.fingerprint === null) throw ambiguous('cannot be told apart, because the key has no fingerprint');
-  const salt = key.salt === undefined ? token.salt : bytesOf(key.salt);
+  const salt = saltOf(key, token);
   if (salt === null) throw ambiguous('cannot be told apart without the fingerprints of a plan');
   if (purpose === 'change') for (const handle of handles) token.cache.forgetFingerprint(handle);
   const same = await withFingerprint(token, locator, handles, locator.fingerprint, salt);
@@ -133,13 +136,15 @@ export async function cachedFingerprint(
   token: Token,
   object: Pick<ObjectName, 'class'>,
   handle: Handle,
-  wanted: Pick<Fingerprint, 'method'>,
+  wanted: Fingerprint,
   salt: Uint8Array,
 ): Promise<Fingerprint | null> {
   try {
-    return await token.cache.fingerprint(handle, salt, wanted.method, async () =>
+    const own = await token.cache.fingerprint(handle, salt, wanted.method, async () =>
       fingerprintKey(token, await token.facts(handle, object.class), salt, [wanted.method]),
     );
+    if (own?.method !== 'mac' || own.value === wanted.value) return own;
+    return await withAnyHash(token, await token.recentFacts(handle, object.class), salt, { own, expected: wanted });
   } catch (error) {
     // The object was deleted in the meantime, or its key cannot be used. So it is not the right one.
     if (isUnable(error) || isGone(error)) return null;

@@ -1,17 +1,19 @@
 /**
  * Finds keys by their modulus or point. Yubico's module finds nothing by these attributes and reports no error. So
  * after a search without a result, keyferry looks for a key that is certainly there. If the module does not find that
- * key either, keyferry reads the keys of the token itself.
+ * key either, or if it refuses the search, keyferry reads the keys of the token itself.
  */
 import { inParallel } from '../../../device/in-parallel.ts';
 import { addTo } from '../../../lists-by-key.ts';
-import { hexOf } from '../module/attribute-codec.ts';
+import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { firstAnswer } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
 import { scopedState } from '../token-cache.ts';
 import type { KeyFacts } from './key-facts.ts';
 import type { IndexMark, ObjectIndex } from './object-index.ts';
+import { searchDirectly } from './search.ts';
 
 type HalfClass = 'public' | 'private';
 type NumberType = typeof CKA.MODULUS | typeof CKA.EC_POINT;
@@ -25,9 +27,13 @@ const numberIn = ({ numbers }: KeyFacts, type: NumberType): Uint8Array | null =>
 
 /** Throws CryptokiError. */
 export async function findByNumber(token: Token, keyClass: HalfClass, number: KeyNumber): Promise<readonly Handle[]> {
-  const handles = await token.find(keyClass, [number]);
-  if (handles.length > 0 || (await canSearch(token, keyClass, number.type))) return handles;
-  return await listedWith(token, keyClass, number);
+  const byList = (): Promise<readonly Handle[]> => listedWith(token, keyClass, number);
+  const bySearch = async (): Promise<readonly Handle[]> => {
+    const ofClass = [ulongAttribute(CKA.CLASS, CKO_OF[keyClass]), boolAttribute(CKA.TOKEN, true)];
+    const handles = await searchDirectly(token, [...ofClass, number]);
+    return handles.length > 0 || (await canSearch(token, keyClass, number.type)) ? handles : await byList();
+  };
+  return await firstAnswer(token.login, `search ${keyClass} by ${number.type}`, [bySearch, byList]);
 }
 
 const abilitiesOf = scopedState(() => new Map<string, boolean>());

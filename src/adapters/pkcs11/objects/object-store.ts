@@ -126,7 +126,7 @@ export function hasContent(object: ReadObject, locator: ObjectLocator, salt: Uin
  * Returns the object that has the content of the locator, or else the only one with its name. Rejects with
  * `key-not-found` or `key-ambiguous`.
  */
-export async function locateObject(token: Token, locator: ObjectLocator, salt = token.salt): Promise<ReadObject> {
+export async function locateObject(token: Token, locator: ObjectLocator, salt: Uint8Array | null): Promise<ReadObject> {
   const listed = locator.serial === token.serial ? await namesakesOf(token, locator) : [];
   const namesakes =
     listed.length > 0 || locator.serial !== token.serial ? listed : await namesakesOf(token, locator, true);

@@ -61,8 +61,17 @@ export async function allOtherObjects(token: Token, salt: Uint8Array | null): Pr
   ]);
   const unknown = await unknownObjects(token, salt, [...all, ...certificates], data);
   const failures = [...unlisted].toSorted(([one], [other]) => one.localeCompare(other, 'en'));
-  return [...known, ...unknown, ...failures.map(([, failure]) => failure)];
+  return [...known, ...unknown, ...failures.map(([, failure]) => failure), ...(token.lacksLogin ? [UNSEEN] : [])];
 }
+
+const UNSEEN: OtherObject = {
+  kind: 'hidden',
+  id: '',
+  label: labelHex('private objects'),
+  name: 'the private objects (the token has a user PIN, and keyferry has not logged in; it needs "pin:" in the devices file)',
+  digest: null,
+  owners: [],
+};
 
 /** Throws CryptokiError. */
 export async function otherObjects(

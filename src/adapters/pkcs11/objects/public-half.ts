@@ -5,7 +5,7 @@
  * public object have to match. If no object matches, or several different ones, the key signs twice, and its signatures
  * show the public key.
  */
-import { createPublicKey, randomBytes } from 'node:crypto';
+import { createPublicKey } from 'node:crypto';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../../keys/curve.ts';
 import { type Fingerprint, fingerprintOf } from '../../../keys/fingerprint.ts';
@@ -16,7 +16,8 @@ import { boolOf, bytesOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
-import { sign } from '../operations/signature.ts';
+import { signRandomData } from '../operations/signature.ts';
+import { ownEd25519 } from '../probes/curve-probe.ts';
 import type { Token } from '../token.ts';
 import { certificatesWithId, spkiOfCertificate } from './certificates.ts';
 import type { KeyFacts, PublicNumbers } from './key-facts.ts';
@@ -75,6 +76,8 @@ const NO_NUMBERS: PublicNumbers = { modulus: null, exponent: null, point: null }
 async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   const { class: keyClass, id, curve, numbers } = object;
   if (curve === undefined) return { lacking: 'the device does not name a curve that keyferry knows' };
+  if (curve === 'Ed25519' && object.type === 'ec' && token.profile.hasOwnEd25519 === true)
+    return { lacking: `${ownEd25519(token)}; move the key with the vendor's tools, and list it under leave` };
   if (numbers?.point?.length) return { spki: spkiFromPoint(curve, numbers.point) };
   if (keyClass === 'public') return { lacking: 'the device does not show the point of the key' };
   const points = id === '' ? [] : await pointsWithId(token, id, curve);
@@ -94,11 +97,7 @@ async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve): Promi
   try {
     const [asksForPin] = await token.read(key.handle, [CKA.ALWAYS_AUTHENTICATE]);
     if (boolOf(asksForPin?.value ?? null) === true) return null;
-    const signature = async () => {
-      const data = randomBytes(32);
-      return { data, signature: await sign(token, key, data) };
-    };
-    const spki = recoverPublicKey(curve, await signature(), await signature());
+    const spki = recoverPublicKey(curve, await signRandomData(token, key), await signRandomData(token, key));
     if (spki !== null) token.cache.rememberProof(key, spki);
     return spki;
   } catch (error) {

@@ -24,7 +24,7 @@ import {
   ulongAttribute,
   ulongOf,
 } from '../module/attribute-codec.ts';
-import { isTemplateRefusal, isUnexplained } from '../module/ckr-errors.ts';
+import { isTemplateRefusal, isUnexplained, mayPass } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
@@ -103,7 +103,8 @@ export function templateOf(token: Token, options: TemplateOptions): Template {
   }
   const recover = RECOVER[options.class];
   const isKept = options.restrictions?.some(({ type }) => type === recover) === true;
-  if (recover !== undefined && !isKept) optional.push(boolAttribute(recover, false));
+  if (recover !== undefined && !isKept && token.profile.lacksRecovery !== true)
+    optional.push(boolAttribute(recover, false));
   if (options.more !== undefined) required.push(...options.more);
   const { restrictions } = options;
   return { required, optional, idle, ...(restrictions === undefined ? {} : { restrictions }) };
@@ -159,7 +160,21 @@ const lessonsOf = scopedState(() => ({
   unknownAttributes: new Set<number>(),
   /** Counts the unexplained failures for each set of restrictions (CKA_… numbers with commas between them). */
   failedRestrictions: new Map<string, number>(),
+  /** Counts for each class (CKO_…) the creations in a row that have failed without a reason. */
+  failuresInARow: new Map<number, number>(),
 }));
+
+/** True if new objects fail so steadily that an optional attribute may be the cause. */
+export const keepsFailing = (token: Token): boolean =>
+  [...lessonsOf(token).failuresInARow.values()].some((count) => count > MAX_FAILURES);
+
+/** No later template has this optional attribute. */
+export function leaveOut(token: Token, type: number): void {
+  lessonsOf(token).unknownAttributes.add(type);
+}
+
+const classOf = (template: Template | undefined): number =>
+  ulongOf(template?.required.find(({ type }) => type === CKA.CLASS)?.value ?? null);
 
 /** Returns undefined until a call has shown whether the device needs the disputed attribute with this name. */
 export const needsDisputed = (token: Token, name: string): boolean | undefined =>
@@ -177,7 +192,8 @@ export async function makeWith<T>(
   make: (attributes: readonly (readonly Attribute[])[]) => Promise<T>,
   disputed?: Disputed,
 ): Promise<T> {
-  const { disputedForms, unknownAttributes, failedRestrictions } = lessonsOf(token);
+  const { disputedForms, unknownAttributes, failedRestrictions, failuresInARow } = lessonsOf(token);
+  const objectClass = classOf(templates.at(-1));
   const idleTypes = templates.flatMap(({ idle = [] }) => idle.map(({ type }) => type));
   const idleName = `idle/${idleTypes.join()}`;
   const takesIdle = disputedForms.get(idleName) ?? true;
@@ -207,11 +223,13 @@ export async function makeWith<T>(
           const result = await make(attributes);
           if (refusal !== null && disputed !== undefined) disputedForms.set(disputed.name, hasExtra);
           disputedForms.set(idleName, hasIdle);
+          failuresInARow.delete(objectClass);
           const left = kept === offered ? [] : offered.flat().filter((attribute) => !kept.flat().includes(attribute));
           for (const { type } of left) if (type !== CKA.EXTRACTABLE) unknownAttributes.add(type);
           return result;
         } catch (error) {
           if (isRestricted && isUnexplained(error)) failedRestrictions.set(restrictionNames, failures + 1);
+          if (mayPass(error)) failuresInARow.set(objectClass, (failuresInARow.get(objectClass) ?? 0) + 1);
           if (!isTemplateRefusal(error)) throw error;
           refusal ??= error;
         }
@@ -292,7 +310,7 @@ async function findDeviations(
     ({ type }) => NAMES.has(type) && !ignored.includes(type),
   );
   const types = requested.map(({ type }) => type);
-  const objectClass = ulongOf(required.find(({ type }) => type === CKA.CLASS)?.value ?? null);
+  const objectClass = classOf(template);
   const keyClass = KEY_CLASSES.find((each) => CKO_OF[each] === objectClass);
   const readings =
     ownSession === undefined && keyClass !== undefined

@@ -10,6 +10,7 @@ import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { answerOrRefusal } from '../module/optional-calls.ts';
 import { isSoftHsm } from '../module/softhsm-searches.ts';
 import {
   canUse,
@@ -61,10 +62,10 @@ const SEARCHES = new Answers<boolean>((isFound) => isFound);
 /**
  * True if the token has objects without label and id that contain no key. Some do not even have a class. Killed
  * processes leave such objects, and SoftHSM also leaves one when it reports an error. New ones can appear at any time,
- * so the result is remembered only if it is true.
+ * so the result is remembered only if it is true. It leads only to a notice, so a refused search stops nothing.
  */
 export function hasUnnamed(token: Token): Promise<boolean> {
-  return SEARCHES.get(token.login, 'unnamed', () => searchUnnamed(token));
+  return SEARCHES.get(token.login, 'unnamed', async () => (await answerOrRefusal(() => searchUnnamed(token))) === true);
 }
 
 async function searchUnnamed(token: Token): Promise<boolean> {

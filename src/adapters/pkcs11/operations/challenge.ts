@@ -7,9 +7,12 @@ import { createCipheriv } from 'node:crypto';
 import type { ChallengeKind } from '../../../device/adapter.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
+import { isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { answerOrRefusal, attempt, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
+import { withTrialKey } from '../probes/trial-key.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
 import { createSessionKey, unwrapSessionKey } from './session-keys.ts';
@@ -37,7 +40,7 @@ export async function makeChallenge(
     try {
       return await pool.use((session) => module.C_WrapKey(session, keyWrap.mechanism, facts.handle, sessionKey));
     } finally {
-      await token.destroy(sessionKey);
+      await discard(token, sessionKey);
     }
   });
 }
@@ -60,31 +63,38 @@ export async function answerChallenge(
       return Buffer.compare(opened, request.data) === 0;
     }
     if (facts.attributes.unwrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
-    let opened: Handle;
-    try {
-      const uses = [boolAttribute(CKA.ENCRYPT, true)];
-      opened = await unwrapSessionKey(token, keyWrap, facts.handle, request.challenge, uses);
-    } catch (error) {
-      // The integrity check of RFC 3394 failed, so a different key wrapped the data.
-      if (error instanceof CryptokiError && WRONG_KEY.has(error.value)) return false;
-      throw error;
-    }
+    const uses = [boolAttribute(CKA.ENCRYPT, true)];
+    const opened = await unlessWrongKey(token, () =>
+      unwrapSessionKey(token, keyWrap, facts.handle, request.challenge, uses),
+    );
+    if (opened === null) return false;
     try {
       const actual = await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, opened, PROBE_BLOCKS));
       const expected = createCipheriv('aes-128-ecb', request.data, null).setAutoPadding(false).update(PROBE_BLOCKS);
       return expected.equals(actual);
     } finally {
-      await token.destroy(opened);
+      await discard(token, opened);
     }
   });
 }
 
-const WRONG_KEY: ReadonlySet<number> = new Set([
-  CKR.WRAPPED_KEY_INVALID,
-  CKR.ENCRYPTED_DATA_INVALID,
-  CKR.GENERAL_ERROR,
-  CKR.FUNCTION_FAILED,
-]);
+const WRONG_KEY: ReadonlySet<number> = new Set([CKR.WRAPPED_KEY_INVALID, CKR.ENCRYPTED_DATA_INVALID]);
+
+/**
+ * Returns null if the integrity check of RFC 3394 has failed, so that a different key has wrapped the data. SoftHSM
+ * gives no reason then. Such a failure counts only if it comes again after the device has unwrapped another key.
+ */
+async function unlessWrongKey(token: Token, unwrapKey: () => Promise<Handle>): Promise<Handle | null> {
+  let answer = await answerOrRefusal(unwrapKey);
+  if (isUnexplained(answer)) {
+    const control = () => withTrialKey(token, { class: 'secret', type: 'aes', bits: 128 }, [], async () => true);
+    if ((await attempt(control)) === null) throw answer;
+    answer = await answerOrRefusal(unwrapKey);
+  }
+  if (!(answer instanceof CryptokiError)) return answer;
+  if (WRONG_KEY.has(answer.value) || isUnexplained(answer)) return null;
+  throw answer;
+}
 
 async function nullIfRefused<T>(work: () => Promise<T | null>): Promise<T | null> {
   try {

@@ -13,9 +13,9 @@ import {
   PROBE_BLOCKS,
   PROBE_MESSAGE,
   PROBE_SESSION_KEY,
+  sameFingerprint,
 } from '../../../keys/fingerprint.ts';
 import type { AttributeName, KeyType } from '../../../keys/key-record.ts';
-
 import {
   boolAttribute,
   boolAttributes,
@@ -28,11 +28,12 @@ import {
 import { isGone, isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
-import { mechanismOfAlgorithm } from '../objects/key-algorithms.ts';
+import { discard } from '../module/optional-calls.ts';
+import { HMAC_ALGORITHMS, mechanismOfAlgorithm } from '../objects/key-algorithms.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { findSpki } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';
-import { scopedState } from '../token-cache.ts';
+import { Answers, scopedState } from '../token-cache.ts';
 import { createSessionKey } from './session-keys.ts';
 
 const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
@@ -50,7 +51,7 @@ export function fingerprintMethods(token: Token): FingerprintMethod[] {
   const hasAny = (numbers: Readonly<Record<string, number>>): boolean =>
     Object.values(numbers).some((number) => token.mechanisms.has(number));
   const isSupported: Readonly<Record<FingerprintMethod, boolean>> = {
-    'encrypt-ecb': hasAny(ECB),
+    'encrypt-ecb': hasAny(ECB) && !token.abilities.refusesAesEncryption,
     'decrypt-ecb': hasAny(ECB),
     mac: hasAny(MAC),
     'wrap-kw': token.abilities.sessionKeyWay !== null && token.abilities.wrap.has('aes-kw'),
@@ -87,6 +88,15 @@ function mechanismFor(token: Token, facts: KeyFacts, method: KeyUse): number | u
 export const canUse = (token: Token, facts: KeyFacts, method: KeyUse): boolean =>
   mechanismFor(token, facts, method) !== undefined;
 
+const isEncryptionRefused = ({ abilities }: Token, { type }: KeyFacts): boolean =>
+  type === 'aes' && abilities.refusesAesEncryption;
+
+/** The method is not left out, because a key without a fingerprint would never be recognised as a copy. */
+const encryptionLast = (methods: readonly FingerprintMethod[]): readonly FingerprintMethod[] => [
+  ...methods.filter((method) => method !== 'encrypt-ecb'),
+  ...methods.filter((method) => method === 'encrypt-ecb'),
+];
+
 /** Uses the first method that the key supports. Returns null if there is none. */
 export async function fingerprintKey(
   token: Token,
@@ -94,7 +104,7 @@ export async function fingerprintKey(
   salt: Uint8Array,
   methods: readonly FingerprintMethod[],
 ): Promise<Fingerprint | null> {
-  for (const method of methods) {
+  for (const method of isEncryptionRefused(token, facts) ? encryptionLast(methods) : methods) {
     if (method === 'public-key') {
       const publicKey = await findSpki(token, facts);
       if ('spki' in publicKey) return fingerprintOf(method, salt, publicKey.spki);
@@ -103,14 +113,42 @@ export async function fingerprintKey(
     const number = mechanismFor(token, facts, method);
     if (number === undefined) continue;
     const results = token.cache.shared?.results(facts);
-    const known = results?.[method];
+    const use = method === 'mac' ? `mac ${number}` : method;
+    const known = results?.[use];
     const bytes = known === undefined ? await runUnlessRefused(token, facts, method, number) : bytesOf(known);
     if (bytes === null) continue;
-    if (results !== undefined) results[method] = hexOf(bytes);
+    if (results !== undefined) results[use] = hexOf(bytes);
     provenUses(token).add(`${facts.type}/${method}`);
     return fingerprintOf(method, salt, bytes);
   }
   return null;
+}
+
+/** Lets a generic secret compute the HMAC of a key with this type, for example `hmac-sha512`. */
+export const asHmacKey = (facts: KeyFacts, algorithm: string): KeyFacts => ({ ...facts, type: 'other', algorithm });
+
+/** Keys that share a name are compared with each other's fingerprints, which must not cost a call each time. */
+const OTHER_HASHES = new Answers<Fingerprint | null>();
+
+/**
+ * A generic secret may be the copy of an HMAC key with a type of its own, whose fingerprint has another hash. An equal
+ * HMAC shows the same material with every hash. Returns `expected` if the key computes it, and otherwise `own`.
+ */
+export async function withAnyHash(
+  token: Token,
+  facts: KeyFacts,
+  salt: Uint8Array,
+  { own, expected }: Readonly<Record<'own' | 'expected', Fingerprint | null>>,
+): Promise<Fingerprint | null> {
+  const areMacs = facts.type === 'generic-secret' && own?.method === 'mac' && expected?.method === 'mac';
+  if (!areMacs || sameFingerprint(own, expected)) return own;
+  for (const algorithm of HMAC_ALGORITHMS.filter((name) => name !== 'hmac-sha256')) {
+    const other = await OTHER_HASHES.get(facts, `${algorithm}/${hexOf(salt)}`, () =>
+      token.tryUse(() => fingerprintKey(token, asHmacKey(facts, algorithm), salt, ['mac'])),
+    );
+    if (sameFingerprint(other, expected)) return other;
+  }
+  return own;
 }
 
 /**
@@ -184,7 +222,7 @@ export async function worksWithOthers(token: Token, type: KeyType, method: KeyUs
       const number = mechanismFor(token, other, method);
       return number !== undefined && (await runMethod(token, other, method, number)).length > 0;
     } finally {
-      await token.destroy(handle);
+      await discard(token, handle);
     }
   } catch (error) {
     if (error instanceof CryptokiError) return false;
@@ -228,7 +266,7 @@ async function runMethod(token: Token, facts: KeyFacts, method: KeyUse, type: nu
       try {
         return await pool.use((session) => module.C_WrapKey(session, { type }, facts.handle, probe));
       } finally {
-        await token.destroy(probe);
+        await discard(token, probe);
       }
     }
   }
@@ -246,7 +284,7 @@ export async function checkAndFingerprint(
   [method]: readonly FingerprintMethod[],
 ): Promise<{ readonly kcv: string; readonly fingerprint: Fingerprint } | null> {
   const type = mechanismFor(token, facts, 'encrypt-ecb');
-  if (method !== 'encrypt-ecb' || type === undefined) return null;
+  if (method !== 'encrypt-ecb' || type === undefined || isEncryptionRefused(token, facts)) return null;
   const results = token.cache.shared?.results(facts);
   const { kcv: knownKcv, [method]: known } = results ?? {};
   if (knownKcv !== undefined && known !== undefined)
@@ -282,7 +320,7 @@ function takeCheckValue(encrypted: Uint8Array): string {
  */
 export async function checkValue(token: Token, facts: KeyFacts): Promise<string | null> {
   const type = mechanismFor(token, facts, 'encrypt-ecb');
-  if (type === undefined) return await token.shownCheckValue(facts);
+  if (type === undefined || isEncryptionRefused(token, facts)) return await token.shownCheckValue(facts);
   const known = token.cache.shared?.results(facts)?.kcv;
   if (known !== undefined) return known;
   const zero = zeroBlock(facts);

@@ -64,12 +64,14 @@ export async function wrapBy(token: Token, wrap: ResolvedWrap, handles: WrapHand
     token.pool.use(async (session) =>
       keyWrap === undefined
         ? await token.module.C_WrapKey(session, mechanism, handles.wrapping, handles.payload)
-        : await wrapInTwoCalls(token, session, { oaep: mechanism, keyWrap, ...handles }),
+        : await wrapInTwoCalls(token, session, { oaep: mechanism, keyWrap, isForTest: wrap.isForTest, ...handles }),
     ),
   );
 }
 
-interface Composition extends WrapHandles {
+type Purpose = Pick<ResolvedWrap, 'isForTest'>;
+
+interface Composition extends WrapHandles, Purpose {
   readonly oaep: Mechanism;
   readonly keyWrap: Mechanism;
 }
@@ -77,7 +79,7 @@ interface Composition extends WrapHandles {
 async function wrapInTwoCalls(token: Token, session: Handle, composition: Composition): Promise<Uint8Array> {
   const { oaep, keyWrap, wrapping, payload } = composition;
   const { module } = token;
-  const oneUse = await makeOneUseKey(token, session);
+  const oneUse = await makeOneUseKey(token, session, composition);
   try {
     requireAttributes(token, await differences(token, oneUse, WRAPS_ONCE, undefined, session), 'nothing was wrapped');
     const head = await module.C_WrapKey(session, oaep, wrapping, oneUse);
@@ -85,7 +87,7 @@ async function wrapInTwoCalls(token: Token, session: Handle, composition: Compos
     const tail = await module.C_WrapKey(session, withIv(keyWrap, iv), oneUse, payload);
     return new Uint8Array(Buffer.concat([head, iv, tail]));
   } finally {
-    await destroy(token, session, oneUse);
+    await destroy(token, session, oneUse, composition);
   }
 }
 
@@ -102,7 +104,7 @@ function requireAttributes(token: Token, [widened]: readonly Violation[], conseq
   throw token.fail('wrapping-key-widened', `${what}; ${consequence}. ${widened.message}`);
 }
 
-async function makeOneUseKey(token: Token, session: Handle): Promise<Handle> {
+async function makeOneUseKey(token: Token, session: Handle, purpose: Purpose): Promise<Handle> {
   const type = CKM.AES_KEY_GEN;
   try {
     return await makeWith(token, [WRAPS_ONCE], ([attributes = []]) =>
@@ -110,22 +112,27 @@ async function makeOneUseKey(token: Token, session: Handle): Promise<Handle> {
     );
   } catch (error) {
     // The device may have created the key without returning its handle. Closing the session deletes it.
-    if (error instanceof CryptokiError) await token.module.C_CloseSession(session);
+    if (error instanceof CryptokiError) await closeSession(token, session, purpose);
     throw error;
   }
 }
 
+/** In a test, the ephemeral key protects nothing, and the session may hold keys that other tests still need. */
+async function closeSession(token: Token, session: Handle, { isForTest }: Purpose): Promise<void> {
+  if (isForTest !== true) await token.module.C_CloseSession(session);
+}
+
 /** If the key cannot be destroyed, the session is closed, which deletes the key. */
-async function destroy(token: Token, session: Handle, oneUse: Handle): Promise<void> {
+async function destroy(token: Token, session: Handle, oneUse: Handle, purpose: Purpose): Promise<void> {
   try {
     await token.module.C_DestroyObject(session, oneUse);
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
-    if (!isGone(error)) await token.module.C_CloseSession(session);
+    if (!isGone(error)) await closeSession(token, session, purpose);
   }
 }
 
-export type UnwrapMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'keyWrap' | 'valueLenOnUnwrap'>;
+export type UnwrapMechanism = Pick<ResolvedWrap, 'name' | 'mechanism' | 'keyWrap' | 'valueLenOnUnwrap' | 'isForTest'>;
 
 /**
  * Creates the key in `bytes` with exactly these attributes. Throws CryptokiError, or a KeyferryError if the ephemeral
@@ -167,7 +174,7 @@ export async function unwrapBy(
       // After an unexplained failure, the device may have created the key all the same.
       throw isUndecryptable(error) ? undecryptable(token, error) : error;
     } finally {
-      await discard(token, session, oneUse);
+      await discard(token, session, oneUse, wrap);
     }
   });
 }
@@ -200,7 +207,7 @@ async function modulusBytes(token: Token, unwrapping: Handle): Promise<number> {
 async function openOneUseKey(
   token: Token,
   session: Handle,
-  { name, mechanism, valueLenOnUnwrap }: UnwrapMechanism,
+  { name, mechanism, valueLenOnUnwrap, isForTest }: UnwrapMechanism,
   unwrapping: Handle,
   head: Uint8Array,
 ): Promise<Handle> {
@@ -215,7 +222,7 @@ async function openOneUseKey(
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
     // The device may have created the key without returning its handle. Closing the session deletes it.
-    if (!hadNoEffect(error)) await token.module.C_CloseSession(session);
+    if (!hadNoEffect(error)) await closeSession(token, session, { isForTest });
     throw openingFailure(token, error);
   }
 }
@@ -250,9 +257,9 @@ function undecryptable(token: Token, error: CryptokiError, scope?: ErrorScope): 
  * Like `destroy`, but after a call that creates a key. A lost connection deletes the ephemeral key too, and its error
  * must not hide whether the key was created.
  */
-async function discard(token: Token, session: Handle, oneUse: Handle): Promise<void> {
+async function discard(token: Token, session: Handle, oneUse: Handle, purpose: Purpose): Promise<void> {
   try {
-    await destroy(token, session, oneUse);
+    await destroy(token, session, oneUse, purpose);
   } catch (error) {
     if (!(error instanceof CryptokiError || error instanceof KeyferryError)) throw error;
   }

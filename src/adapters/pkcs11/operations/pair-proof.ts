@@ -14,19 +14,20 @@ import {
   randomBytes,
   verify,
 } from 'node:crypto';
-import { barePoint, ecFromSpki } from '../../../keys/curve.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
-import { sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
-import { isUnexplained } from '../module/ckr-errors.ts';
-import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';
+import { ulongAttribute } from '../module/attribute-codec.ts';
+import { isRefusal } from '../module/ckr-errors.ts';
+import { CKA, CKM, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
+import { answerOrRefusal, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { findSpki } from '../objects/public-half.ts';
 import { hasFipsLimitsForPairs } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
-import { sign } from './signature.ts';
+import { derive, refusesPlainEcdh, SESSION_KEY, SESSION_KEY_BYTES } from './key-agreement.ts';
+import { canSign, signRandomData } from './signature.ts';
 import { needsLength } from './unwrap.ts';
 
 /**
@@ -39,17 +40,27 @@ export async function isPair(token: Token, key: KeyFacts, spki?: Uint8Array): Pr
   const half = spki === undefined ? await findSpki(token, key) : { spki };
   if (!('spki' in half)) return null;
   const publicKey = createPublicKey({ key: Buffer.from(half.spki), format: 'der', type: 'spki' });
+  let refusal: CryptokiError | undefined;
   for (const proof of [bySignature, byDecryption, byKeyAgreement, byUnwrapping]) {
     try {
       const result = await proof(token, key, publicKey);
       if (result === true) token.cache.rememberProof(key, half.spki);
       if (result !== null) return result;
     } catch (error) {
-      if (error instanceof CryptokiError && WRONG_KEY.has(error.value)) return false;
-      if (!isProbeRefused(error)) throw error;
+      if (!(error instanceof CryptokiError) || !isProbeRefused(error)) throw error;
+      if (proof === bySignature && (await shouldSign(token, key, error))) refusal = error;
     }
   }
+  // A key that is meant to sign, and that its device does not let sign, must not pass as one that has no proof.
+  if (refusal !== undefined) throw refusal;
   return null;
+}
+
+/** False if the restrictions of the key or the mechanisms of the device explain why the key has not signed. */
+async function shouldSign(token: Token, { type, restrictions }: KeyFacts, error: CryptokiError): Promise<boolean> {
+  const isOfKey = error.value === CKR.KEY_FUNCTION_NOT_PERMITTED || !isRefusal(error);
+  if (isOfKey || restrictions?.['allowed-mechanisms'] !== undefined) return false;
+  return await canSign(token, type === 'rsa' || type === 'ec' ? type : 'other');
 }
 
 /** The private key cannot open what the public key has encrypted. */
@@ -57,12 +68,11 @@ const WRONG_KEY: ReadonlySet<number> = new Set([CKR.ENCRYPTED_DATA_INVALID, CKR.
 
 type Proof = (token: Token, key: KeyFacts, publicKey: KeyObject) => Promise<boolean | null>;
 
-const bySignature: Proof = async (token, { handle, type, attributes }, publicKey) => {
+const bySignature: Proof = async (token, { handle, type, bits, attributes }, publicKey) => {
   const isEdwards = publicKey.asymmetricKeyType?.startsWith('ed') === true;
   if (attributes.sign !== true || (type === 'other' && !isEdwards)) return null;
-  const data = randomBytes(32);
-  const signature = await sign(token, { handle, type }, data);
-  return verify(isEdwards ? null : 'sha256', data, { key: publicKey, dsaEncoding: 'ieee-p1363' }, signature);
+  const { data, hash, signature } = await signRandomData(token, { handle, type, bits });
+  return verify(isEdwards ? null : hash, data, { key: publicKey, dsaEncoding: 'ieee-p1363' }, signature);
 };
 
 /** With OAEP and SHA-1, this much fits under a key of 512 bits. */
@@ -76,21 +86,24 @@ const byDecryption: Proof = async (token, { handle, type, attributes }, publicKe
     const encrypted = publicEncrypt({ key: publicKey, padding, oaepHash }, data);
     return data.equals(await token.pool.use((session) => token.module.decrypt(session, mechanism, handle, encrypted)));
   };
-  const withPkcs1 = (): Promise<boolean> => decrypts({ type: CKM.RSA_PKCS }, constants.RSA_PKCS1_PADDING);
-  const hash = token.abilities.unwrap.has('rsa-oaep-sha1') ? 'sha1' : 'sha256';
-  const oaep = token.abilities.unwrap.get(`rsa-oaep-${hash}`);
-  if (oaep === undefined) return await withPkcs1();
-  try {
-    return await decrypts(oaep.mechanism, constants.RSA_PKCS1_OAEP_PADDING, hash);
-  } catch (oaepError) {
-    if (!isProbeRefused(oaepError) && !isUnexplained(oaepError)) throw oaepError;
-    // A refusal of PKCS#1 v1.5 must not turn a failed call into "this key has no proof".
-    return await withPkcs1().catch((error: unknown) => Promise.reject(isProbeRefused(error) ? oaepError : error));
+  const ways = ['sha1', 'sha256'].flatMap((hash) => {
+    const oaep = token.abilities.unwrap.get(`rsa-oaep-${hash}`);
+    return oaep === undefined ? [] : [() => decrypts(oaep.mechanism, constants.RSA_PKCS1_OAEP_PADDING, hash)];
+  });
+  if (!hasFipsLimitsForPairs(token)) ways.push(() => decrypts({ type: CKM.RSA_PKCS }, constants.RSA_PKCS1_PADDING));
+  const refusals: CryptokiError[] = [];
+  for (const way of ways) {
+    const answer = await answerOrRefusal(way);
+    if (!(answer instanceof CryptokiError)) return answer;
+    refusals.push(answer);
   }
+  // Only the usual way can show a wrong key. CloudHSM refuses PKCS#1 v1.5 with CKR_ENCRYPTED_DATA_INVALID.
+  if (WRONG_KEY.has(refusals[0]?.value ?? CKR.OK)) return false;
+  // The refusal of one padding must not turn the failure of another into "this key has no proof".
+  const failure = refusals.find((refusal) => !isProbeRefused(refusal));
+  if (failure !== undefined) throw failure;
+  return null;
 };
-
-const SESSION_KEY = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, { PRIVATE: true, SENSITIVE: true, ENCRYPT: true });
-const SESSION_KEY_BYTES = 32;
 
 /**
  * ECDH with a temporary pair of this process. Both sides get the same secret only if the private key belongs to the
@@ -98,17 +111,12 @@ const SESSION_KEY_BYTES = 32;
  */
 const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle }, publicKey) => {
   if (attributes.derive !== true || type !== 'ec' || !token.mechanisms.has(CKM.ECDH1_DERIVE)) return null;
-  // The return value of this refusal is not documented, so it could not be told from a failure.
-  if (hasFipsLimitsForPairs(token)) return null;
+  if (curve === undefined || (await refusesPlainEcdh(token))) return null;
   const { namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
   const own = newKeyPair({ namedCurve });
-  const { point } = ecFromSpki(own.publicKey.export({ type: 'spki', format: 'der' })) ?? {};
-  const barePublicKey = curve === undefined || point === undefined ? null : barePoint(curve, point);
-  if (barePublicKey === null) return null;
+  const derived = await derive(token, handle, curve, own.publicKey);
+  if (derived === null) return null;
   const secret = diffieHellman({ privateKey: own.privateKey, publicKey });
-  const mechanism = { type: CKM.ECDH1_DERIVE, parameter: { kind: 'ecdh', point: barePublicKey } } as const;
-  const template = [...SESSION_KEY, ulongAttribute(CKA.VALUE_LEN, SESSION_KEY_BYTES)];
-  const derived = await token.pool.use((session) => token.module.C_DeriveKey(session, mechanism, handle, template));
   // The standard takes the last bytes of a longer secret (pkcs11-curr §2.3.9). Some modules take the first ones.
   return await isOneOf(token, derived, [secret.subarray(-SESSION_KEY_BYTES), secret.subarray(0, SESSION_KEY_BYTES)]);
 };
@@ -123,8 +131,11 @@ const byUnwrapping: Proof = async (token, { type, attributes, handle }, publicKe
     token.pool.use((session) =>
       token.module.C_UnwrapKey(session, wrap.mechanism, handle, wrapped, [...SESSION_KEY, ...more]),
     );
-  const unwrapped = await unwrapKey(needsLength(token, wrap) ? [ulongAttribute(CKA.VALUE_LEN, SESSION_KEY_BYTES)] : []);
-  return await isOneOf(token, unwrapped, [value]);
+  const length = needsLength(token, wrap) ? [ulongAttribute(CKA.VALUE_LEN, SESSION_KEY_BYTES)] : [];
+  const unwrapped = await answerOrRefusal(() => unwrapKey(length));
+  if (!(unwrapped instanceof CryptokiError)) return await isOneOf(token, unwrapped, [value]);
+  if (WRONG_KEY.has(unwrapped.value)) return false;
+  throw unwrapped;
 };
 
 /** True if the session key encrypts as one of these AES-256 keys does. Destroys the session key. */
@@ -137,6 +148,6 @@ async function isOneOf(token: Token, sessionKey: Handle, values: readonly Uint8A
       createCipheriv('aes-256-ecb', value, null).setAutoPadding(false).update(PROBE_BLOCKS).equals(actual),
     );
   } finally {
-    await token.destroy(sessionKey);
+    await discard(token, sessionKey);
   }
 }

@@ -8,8 +8,9 @@ import { PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { wrapBlocks } from '../probes/key-wrap-format.ts';
-import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from '../probes/wrap-probe.ts';
+import { importProbeKey, openProbe, type ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 import { unwrap } from './unwrap.ts';
 
@@ -89,7 +90,7 @@ async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: nu
     kekBytes?.fill(0);
     return await unwrapSessionKey(token, keyWrap, kek, wrapped, attributes);
   } finally {
-    await token.destroy(kek);
+    await discard(token, kek);
   }
 }
 

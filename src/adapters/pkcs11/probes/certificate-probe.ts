@@ -1,20 +1,13 @@
-/** Finds out before a run whether a device stores certificates, and whether more of them fit. */
-import { sign } from 'node:crypto';
 import type { Finding } from '../../../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../../../device/certificate-room.ts';
 import { note } from '../../../device/kit/action.ts';
-import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
-import { withSignature } from '../../../formats/certificates/x509-parts.ts';
-import { labelHex } from '../../../keys/key-record.ts';
-import { newKeyPair } from '../../../keys/new-key-pair.ts';
-import { boolAttribute } from '../module/attribute-codec.ts';
-import { hadNoEffect } from '../module/ckr-errors.ts';
-import { CKA } from '../module/constants.ts';
+import { CKO } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
-import { allCertificates, certificateTemplate } from '../objects/certificates.ts';
+import { answerOrRefusal, discard } from '../module/optional-calls.ts';
+import { allCertificates } from '../objects/certificates.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { discard } from './wrap-probe.ts';
+import { sessionObjectsOf } from './session-objects.ts';
 
 const REFUSALS = new Answers<string | null>();
 
@@ -42,31 +35,14 @@ async function findRefusal(token: Token): Promise<string | null> {
   if (storesCertificates === true || (await allCertificates(token)).size > 0 || (await takesCertificate(token)))
     return null;
   const advice = profile.certificateAdvice ?? 'if it stores them nevertheless';
-  return `${name} has no certificate and refuses a temporary one (${advice}, set capabilities: { certificates: true } in the devices file)`;
+  return `${name} has no certificate and refuses a temporary one (C_CreateObject; ${advice}, set capabilities: { certificates: true } in the devices file)`;
 }
 
-/** False only if the device refuses a certificate as a session object. */
+/** CloudHSM without certificate storage answers CKR_FUNCTION_FAILED, so a refusal needs no reason. */
 async function takesCertificate(token: Token): Promise<boolean> {
   if (!token.isProbing) return true;
-  const template = certificateTemplate({ der: sampleCertificate(), label: labelHex(LABEL) }, '00').map((attribute) =>
-    attribute.type === CKA.TOKEN ? boolAttribute(CKA.TOKEN, false) : attribute,
-  );
-  try {
-    await discard(token, await token.pool.use((session) => token.module.C_CreateObject(session, template)));
-    return true;
-  } catch (error) {
-    if (!(error instanceof CryptokiError)) throw error;
-    return !hadNoEffect(error);
-  }
-}
-
-const LABEL = 'keyferry-probe';
-
-function sampleCertificate(): Uint8Array {
-  const { publicKey, privateKey } = newKeyPair({ namedCurve: 'P-256' });
-  const algorithm = { type: 'ec', hash: 'sha256' } as const;
-  const spki = publicKey.export({ type: 'spki', format: 'der' });
-  const toSign = certificateToSign({ label: LABEL, spki, algorithm, now: new Date() });
-  const signature = sign('sha256', toSign, { key: privateKey, dsaEncoding: 'ieee-p1363' });
-  return withSignature(toSign, { ...algorithm, signature });
+  const handles = await answerOrRefusal(() => sessionObjectsOf(token, CKO.CERTIFICATE));
+  if (handles instanceof CryptokiError) return false;
+  await discard(token, ...handles);
+  return true;
 }

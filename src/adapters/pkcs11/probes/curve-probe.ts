@@ -1,16 +1,14 @@
 /**
  * Finds out whether a device has a curve. PKCS#11 has no list of curves, so the device generates a temporary pair, once
- * for each curve. Some devices refuse an unknown curve with CKR_CURVE_NOT_SUPPORTED, others with any error about the
- * template. So the refusal counts only if P-256 works.
+ * for each curve. Some devices refuse an unknown curve with CKR_CURVE_NOT_SUPPORTED, others with any other error.
+ * So the refusal counts only if P-256 works.
  */
 import type { NamedCurve } from '../../../keys/key-record.ts';
-import { isTemplateRefusal, isUnable } from '../module/ckr-errors.ts';
 import { CKM } from '../module/constants.ts';
-import { CryptokiError } from '../module/cryptoki.ts';
+import { discard, provenRefusal } from '../module/optional-calls.ts';
 import { makeSessionPair } from '../objects/local-keys.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { discard } from './wrap-probe.ts';
 
 const LACKING = new Answers<boolean>();
 
@@ -21,20 +19,22 @@ export function lacksCurve(token: Token, curve: NamedCurve): Promise<boolean> {
 }
 
 async function probe(token: Token, curve: NamedCurve): Promise<boolean> {
-  return curve !== 'P-256' && (await refuses(token, curve)) && !(await refuses(token, 'P-256'));
+  const generate = async (on: NamedCurve): Promise<void> => {
+    const pair = await makeSessionPair(token, on);
+    await discard(token, pair.publicKey, pair.privateKey);
+  };
+  if (curve === 'P-256') return false;
+  return (
+    (await provenRefusal(
+      () => generate(curve),
+      () => generate('P-256'),
+    )) !== null
+  );
 }
 
-async function refuses(token: Token, curve: NamedCurve): Promise<boolean> {
-  try {
-    const pair = await makeSessionPair(token, curve);
-    await discard(token, pair.publicKey);
-    await discard(token, pair.privateKey);
-    return false;
-  } catch (error) {
-    if (!(error instanceof CryptokiError)) throw error;
-    return isUnable(error) || isTemplateRefusal(error);
-  }
-}
+/** For plans: the reason why no Ed25519 key can come from this device, or go to it. */
+export const ownEd25519 = ({ name }: Token): string =>
+  `${name} has Ed25519 keys only in a form of its vendor, which keyferry does not support`;
 
 /** For plans: says that the device lacks the curve, and what to do. */
 export const missingCurve = (token: Token, curve: NamedCurve): string =>

@@ -6,17 +6,18 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { type Difference, keyDifference } from '../../../keys/differences.ts';
-import { type Fingerprint, PROBE_BLOCKS, PROBE_MESSAGE } from '../../../keys/fingerprint.ts';
+import { type Fingerprint, PROBE_MESSAGE } from '../../../keys/fingerprint.ts';
 import { idleUses } from '../../../keys/idle-uses.ts';
 import { type KeyRecord, keyKind, usesIn } from '../../../keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
-import { hadNoEffect } from '../module/ckr-errors.ts';
 import { CKA, CKF_MECHANISM, CKM } from '../module/constants.ts';
-import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import type { Handle } from '../module/cryptoki.ts';
+import { attempt, discard, provenRefusal } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
+import { BOTH_DIRECTIONS, onlyDecrypts } from './cipher-probe.ts';
+import { temporaryKey } from './session-objects.ts';
 import { type TrialKind, withTrialKey } from './trial-key.ts';
-import { attempt } from './wrap-probe.ts';
 
 type Usable = Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'attributes'>;
 
@@ -53,12 +54,13 @@ export function fipsFindings(
 function pairFindings({ name }: Token, { type, attributes }: TypeAndUses): readonly Finding[] {
   if (type === 'rsa' && (attributes.decrypt === true || attributes.unwrap === true)) {
     const limit = `cannot decrypt or unwrap with PKCS#1 v1.5 padding on ${name} (FIPS mode)`;
-    return [note(`${limit}; re-encrypt such data with OAEP while the old key exists`)];
+    return [
+      note(
+        `${limit}; re-encrypt such data with OAEP while the old key exists; for listed DEKs, use the column new-algorithm`,
+      ),
+    ];
   }
-  if (type !== 'ec' || attributes.derive !== true) return [];
-  const limit = `cannot use ECDH without a KDF on ${name} (FIPS mode)`;
-  if (attributes.sign === true) return [note(limit)];
-  return [note(`${limit}, so keyferry compares only its public key; test the copy with its application`)];
+  return [];
 }
 
 function tripleDesFindings(
@@ -86,25 +88,34 @@ export async function onlyDecryptsTripleDes(token: Token): Promise<boolean> {
   return answer;
 }
 
-/** The return value of the refusal is not documented, so any error counts if it persists while decryption works. */
+const TRIPLE_DES_KEY = { class: 'secret', type: 'des3', bits: 192 } as const;
+
+/** A device in FIPS mode may list all functions of triple DES, and refuse them with any code. */
 async function testTripleDes(token: Token): Promise<boolean> {
-  const { module, pool, info } = token;
-  const mechanism = { type: CKM.DES3_ECB };
-  if (!token.mechanisms.has(mechanism.type)) return false;
-  const { flags } = await module.C_GetMechanismInfo(info.slot, mechanism.type);
+  if (!token.mechanisms.has(CKM.DES3_ECB)) return false;
+  const flags = (await token.mechanismInfo(CKM.DES3_ECB))?.flags ?? 0;
   if ((flags & (CKF_MECHANISM.ENCRYPT | CKF_MECHANISM.DECRYPT)) === CKF_MECHANISM.DECRYPT) return true;
-  const works = async (operation: 'encrypt' | 'decrypt', key: Handle): Promise<boolean> =>
-    (await attempt(() => pool.use((session) => module[operation](session, mechanism, key, PROBE_BLOCKS)))) !== null;
-  const uses = [boolAttribute(CKA.ENCRYPT, true), boolAttribute(CKA.DECRYPT, true)];
   const verdict = await attempt(() =>
-    withTrialKey(
-      token,
-      { class: 'secret', type: 'des3', bits: 192 },
-      uses,
-      async (key) => !(await works('encrypt', key)) && (await works('decrypt', key)) && !(await works('encrypt', key)),
-    ),
+    withTrialKey(token, TRIPLE_DES_KEY, BOTH_DIRECTIONS, (key) => onlyDecrypts(token, CKM.DES3_ECB, key)),
   );
-  return verdict === true;
+  // If the device takes no such key, FIPS mode still shows in the generation.
+  return verdict ?? (token.profile.hasFipsMode === true && (await generatesNoTripleDes(token)));
+}
+
+/** True only if a test has shown that the device generates AES keys, but no triple-DES keys. Throws CryptokiError. */
+async function generatesNoTripleDes(token: Token): Promise<boolean> {
+  if (!token.isProbing) return false;
+  const generate = async (type: 'aes' | 'des3'): Promise<void> =>
+    await discard(token, ...(await temporaryKey(token, { class: 'secret', type }, [])));
+  return await TRIPLE_DES.get(
+    token,
+    'generate',
+    async () =>
+      (await provenRefusal(
+        () => generate('des3'),
+        () => generate('aes'),
+      )) !== null,
+  );
 }
 
 const LENGTHS = new Answers<readonly Finding[]>();
@@ -133,22 +144,22 @@ async function testLength(token: Token, kind: TrialKind): Promise<readonly Findi
     return true;
   };
   const test = (bits: number) => withTrialKey(token, { ...kind, bits }, [boolAttribute(CKA.SIGN, true)], use);
-  try {
-    return (await test(kind.bits)) === null ? untested : [];
-  } catch (error) {
-    if (!(error instanceof CryptokiError)) throw error;
-    // The refusal concerns the length only if a key of a usual length works.
-    if (!hadNoEffect(error) || (await attempt(() => test(isRsa ? 2048 : 256))) === null) return untested;
-    return [block(`${token.name} does not take ${keys}; replace the key with one of another length`)];
-  }
+  if ((await attempt(() => test(kind.bits))) !== null) return [];
+  // A refusal concerns the length only if a key of a usual length works.
+  const refusal = await provenRefusal(
+    () => test(kind.bits),
+    () => test(isRsa ? 2048 : 256),
+  );
+  if (refusal === null) return untested;
+  return [block(`${token.name} does not take ${keys}; replace the key with one of another length`)];
 }
 
 const HMAC = { type: CKM.SHA256_HMAC };
 
 /** True unless the device says that it generates no RSA keys of this length. */
-async function isUsualRsaLength({ profile, mechanisms, module, info }: Token, bits: number): Promise<boolean> {
-  const generator = profile.rsaKeyPairGen.find((type) => mechanisms.has(type));
+async function isUsualRsaLength(token: Token, bits: number): Promise<boolean> {
+  const generator = token.profile.rsaKeyPairGen.find((type) => token.mechanisms.has(type));
   if (generator === undefined) return true;
-  const { minKeySize, maxKeySize } = await module.C_GetMechanismInfo(info.slot, generator);
+  const { minKeySize = 0, maxKeySize = 0 } = (await token.mechanismInfo(generator)) ?? {};
   return bits >= minKeySize && (maxKeySize === 0 || bits <= maxKeySize);
 }

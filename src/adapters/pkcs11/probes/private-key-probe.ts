@@ -11,13 +11,14 @@ import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import { CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import { makeSessionPair } from '../objects/local-keys.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { attempt, discard, importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
+import { importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
 
 /**
  * padded: the result is PKCS#8 with zero bytes at the end, up to a multiple of 8 (SoftHSM 2.6.1). Strict DER readers
@@ -45,7 +46,7 @@ async function probe(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdic
     if (wrapping === null) return 'unknown';
     temporaryKeys.push(wrapping);
     const spki = await spkiAt(token, pair.publicKey, 'public');
-    const wrapped = await wrapBy(token, wrap, { wrapping, payload: pair.privateKey });
+    const wrapped = await wrapBy(token, { ...wrap, isForTest: true }, { wrapping, payload: pair.privateKey });
     const privateKeyBytes = await openProbe(wrapped, { kind, hash });
     return privateKeyBytes === null ? 'other-format' : formOf(privateKeyBytes, spki);
   } catch (error) {
@@ -116,7 +117,7 @@ async function probeCurve(token: Token, wrap: ResolvedWrap, curve: NamedCurve): 
     );
     if (wrapping === null) return 'unknown';
     temporaryKeys.push(wrapping);
-    await wrapBy(token, wrap, { wrapping, payload: pair.privateKey });
+    await wrapBy(token, { ...wrap, isForTest: true }, { wrapping, payload: pair.privateKey });
     return 'wraps';
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;

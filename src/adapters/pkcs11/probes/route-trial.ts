@@ -26,9 +26,18 @@ import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { pairAttributes, pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';
 import { boolAttribute, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
-import { asKeyferryError, mayPass } from '../module/ckr-errors.ts';
-import { CKA, CKF_MECHANISM, CKM, CKR, ckrName } from '../module/constants.ts';
+import {
+  asKeyferryError,
+  isRefusal,
+  isTemplateRefusal,
+  mayPass,
+  nativeOf,
+  ONE_SESSION_ADVICE,
+} from '../module/ckr-errors.ts';
+import { isAnswering } from '../module/confirmed-failure.ts';
+import { CKA, CKF_MECHANISM, CKM, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { withRetry } from '../module/retried-reads.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
@@ -43,19 +52,23 @@ import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { attempt, discard, type ResolvedWrap } from './wrap-probe.ts';
+import { dropRefusedAttributes } from './optional-attributes.ts';
+import { lacksSessionKeys } from './session-objects.ts';
+import type { ResolvedWrap } from './wrap-probe.ts';
 import { whyReadOnly } from './write-protection.ts';
 
 const LABEL = labelHex(TRIAL_LABEL);
 const KEK: TrialKind = { class: 'secret', type: 'aes', bits: 256, usage: TRANSIT_KEK };
 const EXPORTABLE: KeyAttributes = { private: true, sensitive: true, extractable: true };
 
+const CREATIONS: ReadonlySet<string> = new Set(['C_CreateObject', 'C_GenerateKey', 'C_GenerateKeyPair', 'C_UnwrapKey']);
+
 /** Ends a trial early. */
 class Stopped extends Error {
   readonly obstacle: Obstacle;
 
-  constructor(obstacle: Obstacle) {
-    super(obstacle.reason);
+  constructor(obstacle: Obstacle, cause?: unknown) {
+    super(obstacle.reason, { cause });
     this.obstacle = obstacle;
   }
 }
@@ -158,8 +171,8 @@ export class RouteTrials {
     }
   }
 
-  #stop(result: Obstacle['result'], reason: string, more: Partial<Obstacle> = {}): Stopped {
-    return new Stopped({ ...more, result, device: this.#token.name, reason });
+  #stop(result: Obstacle['result'], reason: string, more: Partial<Obstacle> = {}, cause?: unknown): Stopped {
+    return new Stopped({ ...more, result, device: this.#token.name, reason }, cause);
   }
 
   /**
@@ -173,9 +186,11 @@ export class RouteTrials {
       call().catch((error: unknown) => Promise.reject(mayPass(failureOf(error)) ? failureOf(error) : error));
     try {
       return await withRetry(once).catch(async (error: unknown) => {
-        if (!mayPass(error)) throw error;
-        if ((await attempt(() => token.find('secret', [{ type: CKA.ID, value: randomBytes(8) }]))) === null)
+        const mayBeOfAttribute = isRefusal(error) && CREATIONS.has(error.call) && !isTemplateRefusal(error);
+        if (mayPass(error) && !(await isAnswering(token, 'searches')))
           throw this.#stop('not-tried', `${token.name} kept failing`);
+        const hasNewTemplate = mayBeOfAttribute && (await dropRefusedAttributes(token));
+        if (!mayPass(error) && !hasNewTemplate) throw error;
         return await once();
       });
     } catch (cause) {
@@ -183,13 +198,15 @@ export class RouteTrials {
       if (!(error instanceof KeyferryError) || error.code === 'device-lost' || error.code === 'login-refused')
         throw cause;
       const failure = failureOf(cause);
-      const native = failure instanceof CryptokiError ? { call: failure.call, code: ckrName(failure.value) } : {};
+      const native = failure instanceof CryptokiError ? { call: failure.call, code: nativeOf(failure).name } : {};
       const isFull = failure instanceof CryptokiError && failure.value === CKR.DEVICE_MEMORY;
       if (isFull || error.code === 'device-busy')
         throw this.#stop('not-tried', `${token.name} is busy or full`, native);
       if (error.code === 'wrapping-key-widened')
         throw this.#stop('refused', `${token.name} gives the ephemeral key more rights than requested`);
-      throw this.#stop('refused', `${token.name} does not ${what}`, native);
+      if (error.code === 'key-not-found' && token.parallel > 1)
+        throw this.#stop('refused', `${token.name} has lost a throw-away key; ${ONE_SESSION_ADVICE}`, native);
+      throw this.#stop('refused', `${token.name} does not ${what}`, native, failure);
     }
   }
 
@@ -219,10 +236,14 @@ export class RouteTrials {
   }
 
   /**
-   * Creates a key of the run. A refusal says something about that key only if the device takes the same session object
-   * with a harmless use.
+   * Creates a key of the run. A refusal holds for the run too, unless the device takes no session object of this
+   * class, not even one with a harmless use.
    */
-  async #runKey(what: string, create: (isHarmless: boolean) => Promise<SessionKey>): Promise<SessionKey> {
+  async #runKey(
+    keyClass: KeyClass,
+    what: string,
+    create: (isHarmless: boolean) => Promise<SessionKey>,
+  ): Promise<SessionKey> {
     const token = this.#token;
     try {
       return await this.#call(what, () => create(false));
@@ -230,6 +251,8 @@ export class RouteTrials {
       if (!(error instanceof Stopped) || error.obstacle.result !== 'refused') throw error;
       if ((await whyReadOnly(token)) !== null) throw this.#stop('not-tried', `${token.name} is read-only`);
       if ((await attempt(() => create(true))) !== null) throw error;
+      const { cause } = error;
+      if (!(cause instanceof CryptokiError) || !(await lacksSessionKeys(token, keyClass, cause))) throw error;
       throw this.#stop('not-tried', `${token.name} has no session objects for wrapping keys`, error.obstacle);
     }
   }
@@ -246,7 +269,7 @@ export class RouteTrials {
       const { mechanism, keyWrap = mechanism } = this.#mechanism(verb, name);
       const flag = verb === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP;
       for (const { type } of new Set([mechanism, keyWrap])) {
-        const { flags } = await this.#call(`describe ${name}`, () => this.#token.mechanismInfo(type));
+        const { flags = 0 } = (await this.#token.mechanismInfo(type)) ?? {};
         if ((flags & flag) === 0) throw this.#stop('refused', `${this.#token.name} cannot ${verb} keys with ${name}`);
       }
       throw error;
@@ -255,7 +278,7 @@ export class RouteTrials {
 
   #wrappingPair(bits: number): Promise<SessionKey> {
     return this.#once(`pair ${bits}`, () =>
-      this.#runKey('generate an RSA pair that only unwraps', async (isHarmless) => {
+      this.#runKey('private', 'generate an RSA pair that only unwraps', async (isHarmless) => {
         const attributes = pairAttributes(isHarmless ? 'signing' : 'wrapping', false);
         const readOrigin = (handle: Handle) => attempt(() => marksLocalKeys(this.#token, handle));
         return await this.#generatePair({ class: 'private', type: 'rsa', bits }, attributes, readOrigin);
@@ -265,7 +288,7 @@ export class RouteTrials {
 
   #wrappingKey(spki: Uint8Array): Promise<SessionKey> {
     return this.#once(Buffer.from(spki).toString('hex'), () =>
-      this.#runKey('take a public key that wraps', async (isHarmless) => {
+      this.#runKey('public', 'take a public key that wraps', async (isHarmless) => {
         const attributes = isHarmless ? { verify: true, wrap: false } : WRAPPING_PUBLIC;
         const template = this.#template(
           { class: 'public', type: 'rsa', bits: 0 },
@@ -339,7 +362,7 @@ export class RouteTrials {
   #mechanism(verb: Verb, name: string): ResolvedWrap {
     const wrap = mechanismOn(this.#token, verb, name, { plannedMechanism: name });
     if (wrap === undefined) throw this.#stop('refused', `${this.#token.name} cannot ${verb} keys with ${name}`);
-    return wrap;
+    return { ...wrap, isForTest: true };
   }
 
   async #wrap(kind: TrialKind, mechanism: string, wrapping: SessionKey, key: SessionKey): Promise<WrappedKey> {

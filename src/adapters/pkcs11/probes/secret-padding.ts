@@ -8,12 +8,13 @@ import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/att
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { unwrapBlocks } from './key-wrap-format.ts';
-import { attempt, discard, importProbeKey, KWP_IV, openProbe, type ResolvedWrap } from './wrap-probe.ts';
+import { importProbeKey, KWP_IV, openProbe, type ResolvedWrap } from './wrap-probe.ts';
 
 /**
  * Says why the receiver might get other bytes than the key has, or returns null if it gets the same. Throws
@@ -106,7 +107,7 @@ function probe(token: Token, wrap: ResolvedWrap): Promise<PaddingBehaviour | nul
     ]);
     const payload = keep(await generate(token, CKM.GENERIC_SECRET_KEY_GEN, template));
     const wrapping = keep(await (hash === undefined ? generateKek(token, CKA.DECRYPT) : importProbeKey(token)));
-    const wrapped = await wrapBy(token, wrap, { wrapping, payload }).catch((error: unknown) => {
+    const wrapped = await wrapBy(token, { ...wrap, isForTest: true }, { wrapping, payload }).catch((error: unknown) => {
       if (isUnable(error)) return null;
       throw error;
     });

@@ -7,10 +7,10 @@ import { TRAIT_NAMES, type Traits } from '../../../keys/traits.ts';
 import { boolAttribute, hexOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { createObject, type Template } from '../objects/template.ts';
 import { traitAttribute } from '../objects/traits.ts';
 import type { Token } from '../token.ts';
-import { attempt, discard } from './wrap-probe.ts';
 
 /** An object like the copy. */
 export interface Sample {

@@ -9,13 +9,14 @@ import { testKey, wrapUnderAes } from '../../../keys/test-key.ts';
 import { CKO_OF, ckkOf, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
+import { numberOfAlgorithm } from '../objects/key-algorithms.ts';
 import { createSessionKey } from '../operations/session-keys.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
-import { attempt, discard } from './wrap-probe.ts';
 
 /** An EC key is on P-256. */
-export type TrialKind = Pick<KeyRecord, 'class' | 'type' | 'bits'>;
+export type TrialKind = Pick<KeyRecord, 'class' | 'type' | 'bits' | 'algorithm'>;
 
 /**
  * Calls `use` with the new key, and destroys the key. Returns null if the device allows no such test. Throws
@@ -29,7 +30,7 @@ export async function withTrialKey<T>(
 ): Promise<T | null> {
   const isWhole = kind.class === 'secret' && kind.bits % 64 === 0 && kind.bits >= 128;
   const wrap = token.abilities.unwrap.get(isWhole ? 'aes-kw' : 'aes-kwp');
-  const ckk = ckkOf(kind.type);
+  const ckk = ckkOf(kind.type) ?? numberOfAlgorithm(kind.algorithm);
   if (token.abilities.sessionKeyWay === null || wrap === undefined || ckk === undefined) return null;
   const { bytes: material } = await testKey(kind);
   const kekBytes = randomBytes(16);

@@ -16,13 +16,14 @@ import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import type { Template } from '../objects/template.ts';
 import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { attempt, discard, type ResolvedWrap } from './wrap-probe.ts';
+import type { ResolvedWrap } from './wrap-probe.ts';
 
 const REFUSALS = new Answers<string | null>();
 
@@ -79,7 +80,7 @@ async function probe(token: Token, wrap: ResolvedWrap, kind: Kind): Promise<stri
   if (wrappedBytes === null) return null;
   const wrapped = { kind: 'wrapped-key', mechanism: wrap.name, bytes: wrappedBytes, payload } as const;
   try {
-    await discard(token, await unwrap(token, wrap, wrapped, pair.privateKey, template));
+    await discard(token, await unwrap(token, { ...wrap, isForTest: true }, wrapped, pair.privateKey, template));
     return null;
   } catch (cause) {
     const operation = 'unwrap a temporary key';

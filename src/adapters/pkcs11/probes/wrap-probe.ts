@@ -13,8 +13,8 @@ import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
 import { boolAttribute, boolAttributes, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
-import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
-import { withRetry } from '../module/retried-reads.ts';
+import type { Attribute, Handle, Mechanism } from '../module/cryptoki.ts';
+import { attempt, discard } from '../module/optional-calls.ts';
 import { mechanismOfRule, type WrapRule } from '../profile.ts';
 import type { Abilities, Token } from '../token.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
@@ -34,6 +34,8 @@ export interface ResolvedWrap {
   readonly valueLenOnUnwrap: boolean;
   /** True if a test has confirmed what the mechanism does. */
   readonly isProven: boolean;
+  /** True if only throw-away keys are wrapped or unwrapped with it. */
+  readonly isForTest?: true;
 }
 
 const MECHANISMS: readonly WrapMechanism[] = Object.values(WRAP_MECHANISMS);
@@ -48,7 +50,7 @@ const NAMES = Object.keys(WRAP_MECHANISMS);
 export async function resolveWrapMechanisms(
   token: Token,
   named?: readonly string[],
-): Promise<Directions & { readonly unproven: Directions }> {
+): Promise<Directions & { readonly unproven: Directions; readonly hasFailedToEncrypt: boolean }> {
   const probe = new WrapProbe(token);
   // Fingerprints of keys that can only wrap need aes-kw.
   const isNamed = ({ name }: WrapMechanism): boolean => named?.includes(name) !== false || name === 'aes-kw';
@@ -69,7 +71,7 @@ export async function resolveWrapMechanisms(
     wrap: unprovenBeside(wrap, probe.unproven.wrap, canCombine),
     unwrap: unprovenBeside(unwrap, probe.unproven.unwrap, true),
   };
-  return { wrap, unwrap, unproven };
+  return { wrap, unwrap, unproven, hasFailedToEncrypt: await probe.hasFailedToEncrypt() };
 }
 
 type Directions = Pick<Abilities, 'wrap' | 'unwrap'>;
@@ -133,24 +135,7 @@ export async function openProbe(wrapped: Uint8Array, { kind, hash }: RsaFormat):
   }
 }
 
-/** Returns null if the device refuses the call, or keeps failing it. */
-export async function attempt<T>(call: () => Promise<T>): Promise<T | null> {
-  try {
-    return await withRetry(call);
-  } catch (error) {
-    if (!(error instanceof CryptokiError)) throw error;
-    return null;
-  }
-}
-
-/** If the object cannot be destroyed, it is deleted when its session ends. */
-export async function discard(token: Token, object: Handle): Promise<void> {
-  try {
-    await token.destroy(object);
-  } catch (error) {
-    if (!(error instanceof CryptokiError)) throw error;
-  }
-}
+export { attempt, discard };
 
 const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
 
@@ -214,14 +199,16 @@ class WrapProbe {
     if (rule === undefined || this.#tested.has(mechanism.name)) return;
     this.#tested.add(mechanism.name);
     const token = this.#token;
-    // The flags of the likeliest number are read during the test. If that fails, they are read again when needed.
+    // The flags of the likeliest number are read during the test.
     const likeliest = rule.numbers.find((number) => token.mechanisms.has(number));
     const [resolved] = await allOf([
       this.#resolve(mechanism, rule),
-      likeliest !== undefined && token.mechanismInfo(likeliest).catch(() => undefined),
+      likeliest !== undefined && token.mechanismInfo(likeliest),
     ]);
     if (resolved === null) return;
-    const { flags } = await token.mechanismInfo(resolved.mechanism.type);
+    const info = await token.mechanismInfo(resolved.mechanism.type);
+    // If the module does not describe the mechanism, the trial and the canary show in which directions it works.
+    const flags = info?.flags ?? CKF_MECHANISM.WRAP | CKF_MECHANISM.UNWRAP;
     // Some modules set neither flag for a mechanism that works. Then the result of the test counts.
     const isProvenWithoutFlags = (flags & (CKF_MECHANISM.WRAP | CKF_MECHANISM.UNWRAP)) === 0 && resolved.isProven;
     if (isProvenWithoutFlags || (flags & CKF_MECHANISM.WRAP) !== 0) this.wrap.set(mechanism.name, resolved);
@@ -349,6 +336,11 @@ class WrapProbe {
     const handle = await attempt(call);
     if (handle !== null) this.#made.push(handle);
     return handle;
+  }
+
+  async hasFailedToEncrypt(): Promise<boolean> {
+    const payload = await this.#payload;
+    return this.#token.mechanisms.has(CKM.AES_ECB) && (await payload?.ciphertext) === null;
   }
 
   async cleanUp(): Promise<void> {

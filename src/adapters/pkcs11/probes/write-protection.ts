@@ -7,6 +7,7 @@ import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding } from '../../../device/adapter.ts';
 import { isKeyRef } from '../../../keys/key-record.ts';
 import { CKF } from '../module/constants.ts';
+import { attempt } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
 
 /** The logins that may write. A plan asks for every step and every group of keys. */
@@ -19,7 +20,8 @@ export async function whyReadOnly(token: Token): Promise<string | null> {
   if ((token.info.flags & CKF.WRITE_PROTECTED) !== 0) return `the token of ${token.name} is write-protected; ${remedy}`;
   const { login } = token;
   if (WRITING_LOGINS.has(login)) return null;
-  const isReadOnly = await token.pool.use((session) => token.module.isReadOnly(session));
+  // Without an answer, the device itself refuses the first change of a run.
+  const isReadOnly = await attempt(() => token.pool.use((session) => token.module.isReadOnly(session)));
   if (!isReadOnly) WRITING_LOGINS.add(login);
   return isReadOnly ? `the login on ${token.name} may only read; ${remedy}` : null;
 }

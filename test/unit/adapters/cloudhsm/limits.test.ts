@@ -201,21 +201,22 @@ describe('key pairs in FIPS mode', () => {
     await expect(prove()).rejects.toMatchObject({ code: 'device-busy' });
   });
 
-  test('a key that only derives is not asked for ECDH without a KDF', async () => {
+  test('a key that only derives is compared by its public key in both modes, if the client refuses ECDH without a KDF', async () => {
     const stub: StubOptions['stub'] = (real) => ({
       C_GetMechanismList: (slot) => [...real.C_GetMechanismList(slot), CKM.ECDH1_DERIVE],
       C_DeriveKey: () => refuse(CKR.FUNCTION_FAILED),
     });
     const prove = await pairFor('derive', { personality: { mechanisms }, stub });
     expect(await prove()).toMatchObject({ method: 'public-key' });
-    await expect((await pairFor('derive', { stub }))()).rejects.toMatchObject({ code: 'device-busy' });
+    expect(await (await pairFor('derive', { stub }))()).toMatchObject({ method: 'public-key' });
+    const key = { class: 'private', type: 'ec', bits: 256, attributes: { derive: true } } as const;
+    expect(await arrival((await openCluster({ stub })).device, key)).toEqual(only('note', '--enable-ecdh-without-kdf'));
   });
 
   test.each([
     ['rsa', { decrypt: true }, only('note', 'cannot decrypt or unwrap with PKCS#1 v1.5')],
     ['rsa', { unwrap: true }, only('note', 'cannot decrypt or unwrap with PKCS#1 v1.5')],
     ['rsa', { sign: true }, []],
-    ['ec', { derive: true }, only('note', 'keyferry compares only its public key')],
     ['ec', { sign: true }, []],
   ] as const)('the plan names the limit of an %s key with %o', async (type, attributes, expected) => {
     const key = { class: 'private', type, bits: type === 'rsa' ? 2048 : 256, attributes } as const;
@@ -357,7 +358,7 @@ describe('where the user guide is silent', () => {
     ['HMAC keys of 128 bytes', { type: 'generic-secret', bits: 1024 }, 100, 200],
     ['RSA keys of 1024 bits', { class: 'private', type: 'rsa', bits: 1024 }, 500, 800],
   ] as const)('%s block only if the cluster refuses them', async (words, key, least, most) => {
-    const taking = await openCluster();
+    const taking = await openCluster({ personality: { rsaBits: undefined } });
     expect(await arrival(taking.device, key)).toEqual([]);
     expect(await listKeys(taking.device)).toEqual([]);
     const { device } = await openCluster({

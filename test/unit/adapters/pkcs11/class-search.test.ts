@@ -10,6 +10,8 @@ import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts'
  */
 async function unlistedAfter(refusal: number, byClassAlone: readonly bigint[] | number): Promise<readonly unknown[]> {
   const { device } = await openStubbed({
+    // Without a session certificate, nothing shows that a search without a class would find certificates.
+    personality: { createClasses: [CKO.PUBLIC_KEY] },
     stub: (real) => ({
       findObjects: (session, template, limit) => {
         if (ulongOf(template.find(({ type }) => type === CKA.CLASS)?.value ?? null) !== CKO.CERTIFICATE)
@@ -34,7 +36,7 @@ it.each([
 it.each([
   ['refuses the value of another attribute, and has such objects', CKR.ATTRIBUTE_VALUE_INVALID, [77n]],
   ['refuses the template for another reason', CKR.TEMPLATE_INCONSISTENT, CKR.TEMPLATE_INCONSISTENT],
-  ['refuses the call', CKR.ARGUMENTS_BAD, []],
+  ['refuses the call', CKR.ARGUMENTS_BAD, CKR.ARGUMENTS_BAD],
 ])('a class is unlisted if the device %s', async (_, refusal, byClassAlone) => {
   expect(await unlistedAfter(refusal, byClassAlone)).toEqual(['certificate']);
 });

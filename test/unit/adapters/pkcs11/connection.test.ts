@@ -220,9 +220,11 @@ describe('after a lost connection', () => {
       device: 'hsm',
       module: inPromises(module),
       slot: 0n,
-      isLoginRequired: true,
       isProbing: true,
-      logIn: async (anchor) => module.C_Login(anchor, CKU.USER, USER_PIN),
+      logIn: async (anchor) => {
+        await module.C_Login(anchor, CKU.USER, USER_PIN);
+        return true;
+      },
     });
     await connection.open();
     const own = await connection.module.C_OpenSession(0n);
@@ -261,9 +263,8 @@ it('a login does not count as lost because keyferry has just deleted the objects
       get: (real, name) => (name === 'findObjects' ? findObjects : Reflect.get(real, name)),
     }),
     slot: 0n,
-    isLoginRequired: true,
     isProbing: true,
-    logIn: async () => undefined,
+    logIn: async () => true,
   });
   await connection.open();
   const [own, other] = [await connection.module.C_OpenSession(0n), await connection.module.C_OpenSession(0n)];
@@ -285,9 +286,8 @@ describe('the proof of the login on an empty token', () => {
       device: 'hsm',
       module: new Proxy(real, { get: (_real, name) => Reflect.get(stubbed, name) ?? Reflect.get(real, name) }),
       slot: 0n,
-      isLoginRequired: true,
       isProbing,
-      logIn: async () => undefined,
+      logIn: async () => true,
     });
     await connection.open();
     onTestFinished(() => connection.close());

@@ -24,7 +24,8 @@ it.each([
   ['ATTRIBUTE_VALUE_INVALID', ['secp256k1'], true],
   // The device refuses all temporary pairs, which says nothing about the curve.
   ['ATTRIBUTE_VALUE_INVALID', ['P-256', 'secp256k1'], false],
-  ['GENERAL_ERROR', ['secp256k1'], false],
+  ['GENERAL_ERROR', ['secp256k1'], true],
+  ['GENERAL_ERROR', ['P-256', 'secp256k1'], false],
 ] as const)('CKR_%s for a pair on %s blocks keys on secp256k1 in the plan: %s', async (name, curves, isBlocked) => {
   const source = await openStubbed();
   const records = [];

@@ -7,6 +7,7 @@
 
 import type { Finding } from '../../../../device/adapter.ts';
 import { inParallel } from '../../../../device/in-parallel.ts';
+import { saltOf } from '../../../../device/kit/acting-device.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
 import { optionalArtifact } from '../../../../device/kit/arguments.ts';
 import { REQUIRE_SUCCESSOR } from '../../../../device/kit/contracts.ts';
@@ -129,7 +130,7 @@ export const requireSuccessor = pkcs11Action({
     if (problem !== null) throw token.fail('argument-invalid', `the ${what} ${problem}.`);
     await token.ensureIndexed();
     const found = await token.guard('reading', `look for a successor of the ${what}`, async () => {
-      const old = { ...args, salt: token.salt };
+      const old = { ...args, salt: saltOf(like, token) };
       const known = await knownSuccessor(token, old);
       return typeof known === 'string' ? await newSuccessor(token, old) : known;
     });

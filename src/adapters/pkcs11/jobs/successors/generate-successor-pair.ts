@@ -42,7 +42,8 @@ import { certificatesWithId } from '../../objects/certificates.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
 import { spkiAt } from '../../objects/public-half.ts';
 import { differences } from '../../objects/template.ts';
-import { canSign } from '../../operations/signature.ts';
+import { ecdhFindings } from '../../operations/key-agreement.ts';
+import { canSign, signRandomData } from '../../operations/signature.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
 import { generationFindings } from './generation-trial.ts';
@@ -73,6 +74,7 @@ async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]
   return [
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
     ...(record === undefined ? [] : successorFindings(token, record)),
+    ...(record === undefined ? [] : await ecdhFindings(token, record)),
     ...(await trialFindings(token, requireSuccessor(token, args))),
     finding,
   ];
@@ -86,8 +88,19 @@ async function trialFindings(token: Token, successor: NewPair): Promise<readonly
     kind: { class: 'private', type: successor.kind.type },
     words: kindOf(successor.kind),
     templates: [templates.public, templates.private],
-    generate: async (session, [publicPart = [], privatePart = []]) =>
-      Object.values(await token.module.C_GenerateKeyPair(session, { type }, publicPart, privatePart)),
+    async generate(session, [publicPart = [], privatePart = []]) {
+      const { privateKey, publicKey } = await token.module.C_GenerateKeyPair(
+        session,
+        { type },
+        publicPart,
+        privatePart,
+      );
+      return [privateKey, publicKey];
+    },
+    async use([handle = 0n]) {
+      const { kind, attributes } = successor;
+      if (attributes.private.sign === true) await signRandomData(token, { ...kind, handle });
+    },
   });
 }
 

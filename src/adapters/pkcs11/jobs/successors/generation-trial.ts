@@ -7,13 +7,16 @@ import { randomBytes } from 'node:crypto';
 import type { Finding } from '../../../../device/adapter.ts';
 import { block, note } from '../../../../device/kit/action.ts';
 import { boolAttribute, hexOf } from '../../module/attribute-codec.ts';
-import { isTemplateRefusal, isUnable, isUnexplained } from '../../module/ckr-errors.ts';
+import { isNotLoggedIn, isRefusal, isTemplateRefusal, mayPass } from '../../module/ckr-errors.ts';
+import { isAnswering } from '../../module/confirmed-failure.ts';
 import { CKA, CKR } from '../../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import { discard } from '../../module/optional-calls.ts';
 import { withRetry } from '../../module/retried-reads.ts';
 import { makeWith, type Template } from '../../objects/template.ts';
-import { type KeyKind, temporaryKey } from '../../probes/restriction-probe.ts';
-import { attempt, discard } from '../../probes/wrap-probe.ts';
+import { dropRefusedAttributes } from '../../probes/optional-attributes.ts';
+import type { KeyKind } from '../../probes/restriction-probe.ts';
+import { lacksSessionKeys } from '../../probes/session-objects.ts';
 import type { Token } from '../../token.ts';
 import { Answers } from '../../token-cache.ts';
 
@@ -24,9 +27,11 @@ export interface Generation {
   /** The templates of the run, without restrictions, which have a test of their own. */
   readonly templates: readonly Template[];
   readonly generate: (session: Handle, attributes: readonly (readonly Attribute[])[]) => Promise<readonly Handle[]>;
+  /** Uses the new objects as the run will. Throws CryptokiError. */
+  readonly use?: (handles: readonly Handle[]) => Promise<void>;
 }
 
-type Result = 'works' | 'refused' | 'not-tried';
+type Result = 'works' | 'not-tried' | CryptokiError;
 
 const RESULTS = new Answers<Result>();
 
@@ -52,26 +57,29 @@ export async function generationFindings(token: Token, generation: Generation): 
   }));
   const result = await RESULTS.get(token, JSON.stringify(own), () => trial(token, { ...generation, templates: own }));
   if (result === 'not-tried') return [untried('generates no such session objects')];
-  const way = "generate the successor with the vendor's tool, or choose another device";
-  return result === 'works' ? [] : [block(`${name} refuses to generate ${words} for these uses; ${way}`)];
+  if (result === 'works') return [];
+  const way =
+    generation.kind.type === 'des3'
+      ? 'for an AES successor, use -i type=aes-256'
+      : "generate the successor with the vendor's tool, or choose another device";
+  const refused = result.call.startsWith('C_Generate') ? `generate ${words} for these uses` : `use ${words}`;
+  return [block(`${name} refuses to ${refused} (${result.call}); ${way}`)];
 }
 
 async function trial(token: Token, generation: Generation): Promise<Result> {
   const refusal = await refusalOf(token, generation);
   if (refusal === null) return 'works';
-  if (UNSUPPORTED.has(refusal.value)) return 'refused';
-  if (!isAboutKey(refusal) || !(await hasSessionKeys(token, generation.kind))) return 'not-tried';
-  // The device may have been busy until a moment ago.
-  return lacksReason(refusal) && (await refusalOf(token, generation)) === null ? 'works' : 'refused';
+  if (UNSUPPORTED.has(refusal.value)) return refusal;
+  if (NO_ROOM.has(refusal.value) || (await lacksSessionKeys(token, generation.kind.class, refusal))) return 'not-tried';
+  if (isTemplateRefusal(refusal)) return refusal;
+  if (mayPass(refusal) && !(await isAnswering(token, 'searches'))) throw refusal;
+  await dropRefusedAttributes(token);
+  // The device may also have been busy until a moment ago.
+  return (await refusalOf(token, generation)) ?? 'works';
 }
 
-const lacksReason = (error: CryptokiError): boolean => error.value === CKR.DEVICE_ERROR || isUnexplained(error);
-
-const isAboutKey = (error: CryptokiError): boolean =>
-  isTemplateRefusal(error) || isUnable(error) || error.value === CKR.ACTION_PROHIBITED || lacksReason(error);
-
-/** Returns null if the device has generated the key. Throws CryptokiError if the device is busy or lost. */
-async function refusalOf(token: Token, { templates, generate }: Generation): Promise<CryptokiError | null> {
+/** Returns null if the device has generated the key. Throws CryptokiError if the device is lost. */
+async function refusalOf(token: Token, { templates, generate, use }: Generation): Promise<CryptokiError | null> {
   const id = randomBytes(8);
   const naming = [
     boolAttribute(CKA.TOKEN, false),
@@ -83,17 +91,14 @@ async function refusalOf(token: Token, { templates, generate }: Generation): Pro
     const handles = await makeWith(token, named, (attributes) =>
       withRetry(() => token.pool.use((session) => generate(session, attributes))),
     );
-    for (const handle of handles) await discard(token, handle);
+    try {
+      await use?.(handles);
+    } finally {
+      await discard(token, ...handles);
+    }
     return null;
   } catch (error) {
-    if (error instanceof CryptokiError && (isAboutKey(error) || NO_ROOM.has(error.value))) return error;
+    if (error instanceof CryptokiError && (isNotLoggedIn(error) || isRefusal(error))) return error;
     throw error;
   }
-}
-
-/** A device that refuses the plainest session key of this kind may still generate token objects. */
-async function hasSessionKeys(token: Token, kind: KeyKind): Promise<boolean> {
-  const handles = (await attempt(() => temporaryKey(token, kind, []))) ?? [];
-  for (const handle of handles) await discard(token, handle);
-  return handles.length > 0;
 }

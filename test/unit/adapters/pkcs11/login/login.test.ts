@@ -12,7 +12,7 @@ const RIGHT = new Secret('right-pin-7731');
 const WRONG = new Secret('wrong-pin-9942');
 
 class FakeToken {
-  flags = 0;
+  flags: number = CKF.LOGIN_REQUIRED;
   serial = 'SERIAL1';
   /** What C_Login throws instead of looking at the PIN. */
   fault: Error | undefined;

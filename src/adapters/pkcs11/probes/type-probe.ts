@@ -1,0 +1,49 @@
+/** Finds out whether a device refuses a type of secret keys, although it lists the mechanisms for that type. */
+import type { Finding } from '../../../device/adapter.ts';
+import { block, note } from '../../../device/kit/action.ts';
+import { allowing } from '../../../device/kit/lost-restrictions.ts';
+import { HMAC_TYPE, hasHmacType, losesHmacType } from '../../../keys/allowed-losses.ts';
+import type { KeyRecord } from '../../../keys/key-record.ts';
+import { TAKES_NO_TRIPLE_DES } from '../../../keys/refused-types.ts';
+import { boolAttribute } from '../module/attribute-codec.ts';
+import { CKA } from '../module/constants.ts';
+import { provenRefusal } from '../module/optional-calls.ts';
+import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
+import { withTrialKey } from './trial-key.ts';
+
+type KeyType = Pick<KeyRecord, 'type' | 'algorithm'>;
+
+const REFUSALS = new Answers<boolean>();
+
+/** True only if the device unwraps a key of the type `usual`, but none of this type. */
+function refusesType(token: Token, key: KeyType, usual: 'aes' | 'generic-secret'): Promise<boolean> {
+  const use = boolAttribute(usual === 'aes' ? CKA.DECRYPT : CKA.SIGN, true);
+  const bits = usual === 'aes' ? 192 : 512;
+  const take = ({ type, algorithm }: KeyType) =>
+    withTrialKey(token, { class: 'secret', type, algorithm, bits }, [use], async () => true);
+  return REFUSALS.get(token, key.algorithm ?? key.type, async () => {
+    const refusal = await provenRefusal(
+      () => take(key),
+      () => take({ type: usual }),
+    );
+    return refusal !== null;
+  });
+}
+
+/** True if the device can have this HMAC key only as a generic secret. Throws CryptokiError. */
+export async function lacksHmacType(token: Token, key: KeyRecord | undefined): Promise<boolean> {
+  if (key === undefined || !hasHmacType(key)) return false;
+  return token.profile.lacksHmacTypes === true || (await refusesType(token, key, 'generic-secret'));
+}
+
+/** Throws CryptokiError. */
+export async function typeFindings(token: Token, key: KeyRecord, allowLost?: string): Promise<readonly Finding[]> {
+  if (key.type === 'des3')
+    return (await refusesType(token, key, 'aes')) ? [block(`${token.name} ${TAKES_NO_TRIPLE_DES}`)] : [];
+  const generic = 'a generic secret, which computes the same HMAC and allows other hashes too';
+  if (losesHmacType(key, allowLost)) return [note(`arrives as ${generic}, as allow-lost permits`)];
+  if (!(await lacksHmacType(token, key))) return [];
+  const way = `to move it as ${generic}, set ${allowing([HMAC_TYPE], allowLost)}`;
+  return [block(`${token.name} does not have the key type ${key.algorithm}; ${way}`)];
+}
