@@ -108,6 +108,9 @@ export type Entry =
       readonly stated?: {
         readonly fingerprint: Fingerprint | null;
         readonly logPosition?: number | undefined;
+        readonly logStart?: number | undefined;
+        /** Set if the statement came from the file of the migration, so that removing it there ends it. */
+        readonly isFromFile?: true | undefined;
         readonly logEntry?: number | undefined;
       };
       /** Set if the gate refused the call, and the operator overrode it: the reason of the gate. */

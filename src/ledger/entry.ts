@@ -22,6 +22,7 @@ import { hasFixedUses } from '../keys/working-key.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
 import type { Finding } from './gate/findings.ts';
+import { outOfService } from './out-of-service.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 
@@ -29,6 +30,8 @@ export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 export interface Witness {
   /** Null for a check. */
   readonly run: string | null;
+  /** Only for a run: when it was planned, in milliseconds since the epoch. */
+  readonly plannedAt?: number;
   /** The salt of its fingerprints, in hex. */
   readonly salt: string;
   readonly devices: readonly NamedDevice[];
@@ -81,13 +84,21 @@ export interface SwitchOff extends Dated {
   readonly isOver: boolean;
 }
 
-/** The run that has recorded the statement that no application uses a key which cannot be switched off. */
-export interface UnusedStatement extends Dated {
+/** A statement `unused`, with its place in the record of the audit log; see usage-record.ts. */
+export interface LoggedStatement {
   readonly text: string;
+  /** Undefined if the device has no audit log. */
+  readonly logPosition: number | undefined;
+  /** The position at which that record begins. Runs of version 0.4.0 lack it. */
+  readonly logStart: number | undefined;
+}
+
+/** The run that has recorded the statement that no application uses a key which cannot be switched off. */
+export interface UnusedStatement extends Dated, LoggedStatement {
   /** The fingerprint that the key had then, with the salt of the run. */
   readonly fingerprint: Fingerprint | undefined;
-  /** Only if the device has an audit log; see usage-record.ts. */
-  readonly logPosition: number | undefined;
+  /** True if the text came from the file of a migration, and people have removed it there. */
+  readonly isRemoved: () => boolean;
   /** True after a rollback. */
   readonly isWithdrawn: boolean;
   /** False if the run can still be resumed or cancelled. */
@@ -115,6 +126,7 @@ export interface Objection {
   readonly lost?: readonly string[] | undefined;
   readonly changed?: readonly string[] | undefined;
   readonly file?: string | undefined;
+  readonly needsNewStatement?: true | undefined;
 }
 
 /** The ledger keeps this about a key that was seen on its device. */
@@ -310,7 +322,8 @@ export class KeyEntry {
 
   /** True if a statement says that the key is unused, and the newest check has not contradicted it. */
   get isStatedUnused(): boolean {
-    return this.unused?.isWithdrawn === false && this.objection?.finding !== 'in-use';
+    const retirement = this.unused && outOfService(this);
+    return retirement?.how === 'stated' && !retirement.isDisputed;
   }
 
   /**

@@ -89,8 +89,8 @@ export const plainColumn = <Fact extends Dated>(): Column<Fact | undefined> =>
 
 export const unusedColumn = (): Column<UnusedStatement | undefined> =>
   column({
-    split: ({ by, text, isWithdrawn, isOver, fingerprint, logPosition }: UnusedStatement) => [
-      { by, text, isWithdrawn, isOver },
+    split: ({ by, text, isWithdrawn, isRemoved, isOver, logStart, fingerprint, logPosition }: UnusedStatement) => [
+      { by, text, isWithdrawn, isRemoved, isOver, logStart },
       { fingerprint, logPosition },
     ],
     join: (shared, own, at) => ({ ...shared, ...own, at }),

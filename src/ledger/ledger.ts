@@ -28,6 +28,7 @@ import {
   FactTable,
   KeyEntry,
   type KeyView,
+  type LoggedStatement,
   type NamedDevice,
   type ObjectEntry,
   type Witness,
@@ -37,7 +38,7 @@ import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
 import type { TrustRecord } from './trust-record.ts';
-import type { UsageRecord } from './usage-record.ts';
+import type { RecordedUse, UsageRecord } from './usage-record.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -97,7 +98,8 @@ export class Ledger {
   /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
   bindTrust: TrustRecord['bind'] = async () => true;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
-  readUsage: (device: KeyDevice) => Promise<UsageRecord | null> = async () => null;
+  readUsage: (device: KeyDevice, reported?: RecordedUse) => Promise<UsageRecord | null> = async () => null;
+  readonly #loggedStatements = new Map<string, LoggedStatement[]>();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
   readonly #facts = new FactTable();
@@ -216,6 +218,15 @@ export class Ledger {
     }
     const { text = null, migration } = this.find(key)?.statement ?? {};
     return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
+  }
+
+  noteLoggedStatement(serial: string, statement: LoggedStatement): void {
+    addTo(this.#loggedStatements, serial, statement);
+  }
+
+  /** Returns all statements of step 2 on a device with an audit log. A rollback does not undo what the log has shown. */
+  loggedStatementsOf(serial: string): readonly LoggedStatement[] {
+    return this.#loggedStatements.get(serial) ?? [];
   }
 
   trustIn(key: Locator & Versioned): readonly TrustStatement[] {

@@ -95,6 +95,8 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   return ledger.noteDevice(device, by, isMeant || !isReverse);
 }
 
+const ALWAYS = (): boolean => true;
+
 function addResult(
   ledger: Ledger,
   { entry, view }: { readonly entry: KeyEntry; readonly view: KeyView },
@@ -104,6 +106,9 @@ function addResult(
   const { finding, reason, copy, file, decision } = result;
   const [{ by, at }, { files }] = [fact, ledger];
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
+  const { unused } = entry;
+  if (unused !== undefined && unused.by.run === result.removedStatement)
+    entry.unused = { ...unused, isRemoved: ALWAYS };
   // This check replaces the one that may have seen these uses.
   entry.noteUses(result.lost ?? []);
   if (FINDINGS[finding].refutes && result.lost === undefined) entry.lose(by.devices, at);
@@ -164,6 +169,15 @@ function addResult(
   const isWaiting = lacksStatement(reason) || isTrustOpen || finding === 'other-format';
   const isObjecting = !isCleared(result) && !isDoneSince && !isWaiting;
   entry.objection = isObjecting
-    ? { by, at, finding, reason, lost: result.lost, changed: result.changed, file }
+    ? {
+        by,
+        at,
+        finding,
+        reason,
+        lost: result.lost,
+        changed: result.changed,
+        file,
+        needsNewStatement: result.needsNewStatement,
+      }
     : undefined;
 }

@@ -75,6 +75,10 @@ export interface CheckResult {
   readonly statement?: string;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trustStatement?: string | undefined;
+  /** True if a logged use waits for a new text in the input `unused`. */
+  readonly needsNewStatement?: true | undefined;
+  /** The run of step 2 whose statement was removed from the migration. Writing it there again does not revive it. */
+  readonly removedStatement?: string | null | undefined;
   readonly decision?: Decision;
   /** True if a decision names the object, but is about the object as it was before a change. */
   readonly isChanged?: true;

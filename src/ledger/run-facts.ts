@@ -66,6 +66,7 @@ function lastingInputsOf({ inputs }: PlanHead): Witness['lastingInputs'] {
 
 export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   run,
+  plannedAt: Date.parse(plan.createdAt),
   salt: plan.salt,
   devices: plan.devices,
   prefix: typeof plan.inputs.prefix === 'string' ? plan.inputs.prefix : undefined,
@@ -88,6 +89,20 @@ export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent =>
   trust: asStatement(inputs.trust, 'trust'),
   allowedLosses: lossesIn(inputs.allow_lost),
 });
+
+const NEVER = (): boolean => false;
+
+/** Returns a test of the migration as it is at each call. A file that cannot be read has removed nothing. */
+function removalFrom(ledger: Ledger, plan: PlanHead): () => boolean {
+  const name = migrationOf(plan);
+  const serial = plan.inventory?.serial ?? '';
+  return () => {
+    const own = ledger.migrations.filter((migration) => migration.name === name);
+    // People can rename their migration.
+    const all = own.length > 0 ? own.flatMap(({ choices }) => choices ?? []) : ledger.choicesOf(serial);
+    return all.length > 0 && all.every(({ unused }) => unused === undefined);
+  };
+}
 
 const ARRIVALS = ['successor', 'service-copy', 'copy'] as const;
 const SWITCHES = { 'encryption-off': 'encryption', 'decryption-off': 'decryption' } as const;
@@ -133,7 +148,10 @@ class RunFacts {
   readonly #destroyed = new Map<number | null, number>();
   readonly #compared = new Map<number | null, Fingerprint>();
   /** The items for which the run has begun to record that their keys are unused. */
-  readonly #stated = new Map<number | null, Pick<UnusedStatement, 'fingerprint' | 'logPosition'>>();
+  readonly #stated = new Map<
+    number | null,
+    Pick<UnusedStatement, 'fingerprint' | 'logPosition' | 'logStart' | 'isRemoved'>
+  >();
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
@@ -288,10 +306,12 @@ class RunFacts {
     for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') }))
       if (entry.kind === 'intent' && entry.compared !== undefined)
         this.#compared.set(entry.call.item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
+    const isRemovedFromFile = removalFrom(this.#ledger, this.#record.plan);
     for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('unused') })) {
       if (entry.kind !== 'intent') continue;
-      const { fingerprint, logPosition } = entry.stated ?? {};
-      this.#stated.set(entry.call.item, { fingerprint: fingerprint ?? undefined, logPosition });
+      const { fingerprint, logPosition, logStart, isFromFile } = entry.stated ?? {};
+      const isRemoved = isFromFile ? isRemovedFromFile : NEVER;
+      this.#stated.set(entry.call.item, { fingerprint: fingerprint ?? undefined, logPosition, logStart, isRemoved });
     }
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
       if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
@@ -564,6 +584,9 @@ class RunFacts {
     if (stated === undefined || text === undefined || (ending !== 'done' && ending !== 'rolled-back')) return;
     const state = { isWithdrawn: ending === 'rolled-back', isOver: this.#record.isOver };
     entry.unused = newer(entry.unused, { ...fact, ...stated, ...state, text: sharedText(text) });
+    const { logPosition, logStart } = stated;
+    if (logPosition !== undefined)
+      this.#ledger.noteLoggedStatement(entry.locator.serial, { text, logPosition, logStart });
   }
 
   #addSwitches({ entry, stored, ending, fact }: KeyItem): void {

@@ -10,6 +10,7 @@ import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withLock } from '../storage/lock.ts';
 import { pathExists } from '../storage/write-file.ts';
+import type { LoggedStatement } from './entry.ts';
 import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
 
 const FORMAT = 1;
@@ -19,6 +20,11 @@ const LOCK_WAIT_MS = 60_000;
 /** A position is the time of a reading in milliseconds since the epoch, unless the clock has been set back. */
 interface Positioned {
   readonly position: number;
+}
+
+export interface RecordedUse extends LoggedUse, Positioned {
+  /** Set once the gate has reported the use: the statements that existed then, and that do not answer it. */
+  readonly outdated?: readonly string[];
 }
 
 export interface UsageRecord extends Positioned {
@@ -32,11 +38,11 @@ export interface UsageRecord extends Positioned {
   /** The newest reading which has found that the log is off or cannot be read. */
   readonly limit: (Positioned & { readonly text: string }) | null;
   /** The newest use of each key by another login. */
-  readonly uses: readonly (LoggedUse & Positioned)[];
+  readonly uses: readonly RecordedUse[];
 }
 
-/** Reads the log of the device, and returns the record once the reading is on disk. */
-export async function recordUsage(home: string, device: LogsUse): Promise<UsageRecord> {
+/** Reads the log of the device, and returns the record once the reading is on disk. `reported` updates a use. */
+export async function recordUsage(home: string, device: LogsUse, reported?: RecordedUse): Promise<UsageRecord> {
   const serial = await device.serialOfLog();
   const path = ledgerPath(home, 'usage', serial);
   await createLedgerFolder(dirname(path), WHAT);
@@ -45,7 +51,10 @@ export async function recordUsage(home: string, device: LogsUse): Promise<UsageR
     const earlier = (await pathExists(path)) ? await readUsage(path) : undefined;
     const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);
     const position = Math.max(Date.now(), (earlier?.position ?? 0) + 1);
-    const all = [...(earlier?.uses ?? []), ...uses.map((use) => ({ ...use, position }))];
+    const known = (earlier?.uses ?? []).map((use) =>
+      use.handle === reported?.handle && use.position === reported.position ? reported : use,
+    );
+    const all = [...known, ...uses.map((use) => ({ ...use, position }))];
     const record: UsageRecord = {
       serial,
       position,
@@ -71,6 +80,17 @@ async function readUsage(path: string): Promise<UsageRecord> {
     if (format === FORMAT && typeof record.position === 'number' && Array.isArray(record.uses)) return record;
   }
   throw damaged('it is not the record of an audit log');
+}
+
+/** Returns the uses since the first of these statements. */
+export function usesSinceStep2(
+  { uses, start }: UsageRecord,
+  steps: readonly LoggedStatement[],
+): readonly RecordedUse[] {
+  // The positions of a record that has begun again say nothing about an earlier step, because clocks can be wrong.
+  const isBefore = ({ logPosition = 0, logStart = start }: LoggedStatement, use: RecordedUse): boolean =>
+    logStart !== start || logPosition < use.position;
+  return uses.filter((use) => steps.some((step) => isBefore(step, use)));
 }
 
 /** Says what the log cannot show for the time since the reading with the position `since`. */

@@ -4,7 +4,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import type { FollowedMigration } from '../standing/followed-migration.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../standing/retirement.ts';
-import { isRetiredByStatement, isUnidentified } from '../standing/working-keys.ts';
+import { isLeftAlone, isRetiredByStatement } from '../standing/working-keys.ts';
 import type { Parts } from './result.ts';
 import type { Stage } from './stage.ts';
 
@@ -20,7 +20,7 @@ export class ReadyKeys {
     this.#migration = migration;
     for (const key of keys) {
       const entry = ledger.find(key);
-      if (entry !== undefined && isUnidentified(entry, migration)) continue;
+      if (entry !== undefined && isLeftAlone(entry, migration)) continue;
       this.#steps.set(key, this.#isWorking(key) ? nextStepOfWorking(entry) : nextStepOfSeen(key, entry));
     }
   }
@@ -33,8 +33,12 @@ export class ReadyKeys {
   dueFor(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
     if (skipWait && step === 3) return this.before(3);
     const due = this.#keys.filter((key) => (this.#steps.get(key) ?? Number.POSITIVE_INFINITY) <= step);
-    const lacksStatement = step === 2 && this.#migration.choices.unused === undefined;
-    return lacksStatement ? due.filter((key) => !this.#isWorking(key)) : due;
+    return step === 2 ? due.filter((key) => !this.#lacksStatement(key)) : due;
+  }
+
+  /** False if step 2 only records the statement for these keys. */
+  switchesOffAny(keys: readonly KeyView[]): boolean {
+    return keys.some((key) => !this.#isWorking(key));
   }
 
   /** The playbook of step 2 gets the statement only if one of its keys needs it. */
@@ -49,9 +53,18 @@ export class ReadyKeys {
   get standing(): Omit<NonNullable<Parts['standing']>, 'destroyed' | 'stillNeeded'> {
     const ordinary = (step: RetirementStep): number => this.before(step).filter((key) => !this.#isWorking(key)).length;
     const counts = { inUse: ordinary(1), decryptOnly: ordinary(2), switchedOff: ordinary(3) };
-    if (!this.#migration.choices.isWithoutSwitchOff) return counts;
+    const leftAlone = this.#keys.length - this.#steps.size;
+    if (!this.#migration.choices.isWithoutSwitchOff)
+      return leftAlone === 0 ? counts : { ...counts, working: leftAlone };
     const statedUnused = this.before(3).length - counts.switchedOff;
     return { ...counts, working: this.#keys.filter((key) => this.#isWorking(key)).length - statedUnused, statedUnused };
+  }
+
+  #lacksStatement(key: KeyView): boolean {
+    if (!this.#isWorking(key)) return false;
+    return (
+      this.#migration.choices.unused === undefined || this.#ledger.find(key)?.objection?.needsNewStatement === true
+    );
   }
 
   #isWorking(key: KeyView): boolean {

@@ -34,6 +34,7 @@ type Field =
   | 'waitingTimeEnds'
   | 'digest'
   | 'appeared'
+  | 'advice'
   | 'cutOverKeys';
 
 /** The fields of the document that a command has collected. */

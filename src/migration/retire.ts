@@ -93,7 +93,18 @@ async function retireInPool(caller: Caller, options: RetireOptions, { follow, co
   if (result === null) return ending({ ...parts, stages: [plan] }, open);
   runs.push(result);
   // The counts and the check are from before the run, so the result leaves them out.
-  return ending({ stages: [{ ...plan, run: result.run }] }, open);
+  const isWaiting = next.step === 2 && result.exitCode === 0;
+  const advice = isWaiting ? testOfApplications(plan, result.run, work.from.name) : undefined;
+  return ending({ stages: [{ ...plan, run: result.run }], advice }, open);
+}
+
+/** keyferry runs no application, so the waiting time is their only test. */
+function testOfApplications({ workingKeys = 0 }: StageDocument, run: string, old: string): readonly string[] {
+  return [
+    'Run each application once now, also those that run rarely, because keyferry has tried none of them.',
+    ...(workingKeys > 0 ? [`Keys on ${old} still work, so do that while the application cannot reach ${old}.`] : []),
+    `If an application fails, take this step back with: keyferry rollback ${run}`,
+  ];
 }
 
 function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): void {
@@ -121,12 +132,18 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
 
 interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
   readonly step: RetirementStep;
+  /** True if no key of the step can be switched off. */
+  readonly onlyStates: boolean;
 }
 
-async function stageOf(work: OpenMigration, options: RetireOptions, { step, ...steering }: NextStep): Promise<Stage> {
+async function stageOf(work: OpenMigration, options: RetireOptions, next: NextStep): Promise<Stage> {
+  const { step, onlyStates, ...steering } = next;
   const name = `retire-${step}` as const;
   const general = await playbookOf(work, name);
-  const written = await forOldDevice(work, steering.input?.unused ? await withStatement(work, general) : general);
+  const written = await forOldDevice(
+    work,
+    steering.input?.unused ? await withStatement(work, general, onlyStates) : general,
+  );
   const playbook = options.skipWait
     ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
     : written;
@@ -189,10 +206,9 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     unstated,
     input,
   } = step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: keys.inputFor(due) };
-  // The run itself settles the task of a key that has been used.
-  const working = workingKeyTasks(keys.entriesOf(ready), migration, step).filter(
-    ({ kind }) => kind !== 'in-use' || step !== 2 || migration.choices.unused === undefined,
-  );
+  // Step 2 itself settles the tasks of the keys that it takes.
+  const settled = new Set(step === 2 ? due : []);
+  const working = workingKeyTasks(keys.entriesOf(ready.filter((key) => !settled.has(key))), migration, step);
   const tasks = remedied(
     work,
     [...tasksOfNeeded(needed, { ledger, migration }), ...working, ...taskAbout('last-statement', unstated)],
@@ -200,7 +216,8 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   );
   const locators = taken.map(({ locator }) => locator);
   const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
-  const next = step === undefined || due.length === 0 ? null : { step, keyList, input };
+  const onlyStates = step === 2 && !keys.switchesOffAny(due);
+  const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
   return { parts, tasks, waitingFor: waitsOf(tasks, migration), next };
 }
 

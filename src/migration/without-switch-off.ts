@@ -12,7 +12,7 @@ const isStating = ({ spec }: Step): boolean => spec.establishes === 'unused';
 const isSwitching = (step: Step): boolean => step.spec.role?.kind === 'retire' && !isStating(step);
 
 /** Throws `usage` for a copy of step 2 from a release that did not know such keys. */
-export async function withStatement(work: OpenMigration, playbook: Playbook): Promise<Playbook> {
+export async function withStatement(work: OpenMigration, playbook: Playbook, onlyStates: boolean): Promise<Playbook> {
   const { each, name, file, document } = playbook;
   if (!each.some(isStating))
     throw new KeyferryError(
@@ -20,8 +20,11 @@ export async function withStatement(work: OpenMigration, playbook: Playbook): Pr
       `${file ?? name} has no step record-unused for the keys that cannot be switched off; nothing was done.`,
       { hint: 'Copy that step and the input unused from the playbook of step 2 that comes with keyferry.' },
     );
+  // The canary tests the switching off, which a device may refuse although no key needs it.
+  const { canary: _canary, ...withoutCanary } = document as Fields;
+  const fields = onlyStates ? withoutCanary : (document as Fields);
   // The usual title says that the keys can no longer decrypt, and reports show it.
-  return await withDocument(work, playbook, { ...(document as Fields), title: 'Retire old keys, step 2 of 3' });
+  return await withDocument(work, playbook, { ...fields, title: 'Retire old keys, step 2 of 3' });
 }
 
 /** On a device that can switch off no key, the playbook loses that step and its canary. */

@@ -5,10 +5,11 @@ import { firstNames } from '../encoding/wording.ts';
 import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import { NO_WARNING } from '../keys/working-key.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { doubtsAbout } from '../ledger/usage-record.ts';
+import { doubtsAbout, usesSinceStep2 } from '../ledger/usage-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
+import { refOn } from '../proof/material.ts';
 
 const NAMED = 3;
 
@@ -32,7 +33,22 @@ export async function workingKeysIn(
   });
   const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
   const doubts = source === undefined ? [] : await logNotes(source, isStating ? [] : recordsOf(items), ledger);
-  return { count: items.length, sentences: [...statements, ...doubts] };
+  const uses = source === undefined ? [] : await loggedUses(source, recordsOf(items), ledger);
+  return { count: items.length, sentences: [...statements, ...uses, ...doubts] };
+}
+
+/** A new statement has answered these uses, but the data that they have produced may still exist. */
+async function loggedUses(source: BoundDevice, keys: readonly KeyRecord[], ledger: Ledger): Promise<readonly string[]> {
+  const record = await ledger.readUsage(source.device);
+  const uses = record === null ? [] : usesSinceStep2(record, ledger.loggedStatementsOf(source.description.serial));
+  const sentences: string[] = [];
+  for (const key of uses.length === 0 ? [] : keys) {
+    const { handle } = await source.device.read(refOn(source, { ...key.locator, fingerprint: null }), { kcv: false });
+    const use = uses.find((each) => each.handle === handle);
+    if (use !== undefined)
+      sentences.push(`${shownName(key)} was in use after an earlier step 2: the audit log shows that ${use.text}.`);
+  }
+  return sentences;
 }
 
 const recordsOf = (items: readonly PlanItem[]): readonly KeyRecord[] =>

@@ -320,6 +320,8 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly publicKeyFiles?: readonly string[];
   /** The number of replaced keys for which `--cut-over` has recorded that no application uses them. Absent if none. */
   readonly cutOverKeys?: number | undefined;
+  /** After step 2 of the retirement: sentences that say how to test the applications during the waiting time. */
+  readonly advice?: readonly string[] | undefined;
   readonly waitingFor: readonly Wait[];
   /** Only after the check of `migrate`: the objects that need the old device, and that no list names. */
   readonly unlisted?: { readonly count: number; readonly text: string } | undefined;

@@ -7,8 +7,10 @@ import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { dayOf, keys } from '../encoding/quantities.ts';
 import { shownName } from '../keys/key-record.ts';
 import type { Opener } from '../ledger/folders.ts';
-import { DAY_MS, retirementOf } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
+import { manifestsIn } from '../ledger/ledger.ts';
+import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { about, type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -89,7 +91,7 @@ function ofMigration(runs: KnownRuns, places: Places, { tasks, migration }: Stan
 
 function onlyCopyIsOff(group: Group): Concern {
   const [is, it] = [form(group.keys, 'is', 'are'), form(group.keys, 'it', 'them')];
-  const isOff = group.keys.every(({ entry }) => retirementOf(entry) !== undefined);
+  const isOff = group.keys.every(({ entry }) => outOfService(entry) !== undefined);
   return about(
     group,
     `${is} ${isOff ? 'switched off' : 'being retired'}, and no other device has ${it}.`,
@@ -199,8 +201,9 @@ function packedKeys(group: Group): Concern {
 function unknownNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concern[] {
   const serials = new Set(placed.flatMap(({ entry }) => (entry.destroyed === undefined ? entry.locator.serial : [])));
   const migrations = new Set([...serials].flatMap((serial) => ledger.migrationsOf(serial)));
-  return [...migrations].flatMap(({ problem, manifest }) => {
-    const reason = problem ?? (manifest?.problem && `the manifest has a mistake (${manifest.problem}); correct it`);
+  return [...migrations].flatMap((migration) => {
+    const [mistake] = manifestsIn(migration).flatMap(({ problem }) => problem ?? []);
+    const reason = migration.problem ?? (mistake && `the manifest has a mistake (${mistake}); correct it`);
     return reason ? { text: `Keep every old key: ${reason}.`, keys: [], command: null, turn: 'never' as const } : [];
   });
 }

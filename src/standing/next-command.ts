@@ -26,7 +26,7 @@ import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } 
 import { lastWorkOf, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
-import { isRetiredByStatement, isUnidentified } from './working-keys.ts';
+import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
 
 export const USUAL_KEY = 'operator.pem';
 export const USUAL_EVIDENCE = 'evidence';
@@ -174,7 +174,7 @@ function unusedName(stem: string, ending = ''): string {
 
 function retirement({ known: { ledger }, migration, settled }: Situation): NextCommand | undefined {
   const { from, to, old, choices } = migration;
-  const keys = settled.filter((key) => !isUnidentified(key, migration));
+  const keys = settled.filter((key) => !isLeftAlone(key, migration));
   if (!(choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from)) || keys.length === 0)
     return undefined;
   const isWorking = (key: KeyEntry): boolean => isRetiredByStatement(key, migration);

@@ -1,9 +1,9 @@
 import { count, keys, time } from '../encoding/quantities.ts';
 import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import { isOff, type KeyEntry } from '../ledger/entry.ts';
-import { retirementOf } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import type { FilePlace, ListedFile } from '../ledger/listed-files.ts';
+import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { about, type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -165,7 +165,7 @@ export function openData(
   const filesOf = ({ entry }: PlacedKey): readonly ListedFile[] => ledger.openDataOf(entry)?.files ?? [];
   const stages = groupBy(all, (key): DataStage => {
     const places = filesOf(key).map(({ place }) => place);
-    const isUnused = retirementOf(key.entry) !== undefined;
+    const isUnused = outOfService(key.entry) !== undefined;
     if (places.includes('old')) return isUnused ? 'off' : 'old';
     if (places.includes('ready')) return 'ready';
     return places.length === 0 && !isUnused && !ledger.files.hasLists ? 'unlisted' : 'unconfirmed';

@@ -93,6 +93,10 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
     }
     case 'working-keys':
       return choices.isWithoutSwitchOff ? [] : [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true }];
+    case 'in-use': {
+      const value = '"the last application was stopped on DATE, says NAME"';
+      return task.values.map((name) => ({ section: 'inputs', name, value }));
+    }
     case 'unused':
       return [{ section: 'inputs', name: 'unused', value: '"no application has used them since DATE, says NAME"' }];
     case 'last-statement':

@@ -1,7 +1,8 @@
 /** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
 import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
 import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
-import { DAY_MS, retirementOf, startOfWaiting } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS } from '../ledger/gate/waiting-time.ts';
+import { outOfService } from '../ledger/out-of-service.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
@@ -22,7 +23,7 @@ export function nextStepOfSeen(
   // A private key that decrypts has a public key that encrypts, and only step 1 looks at that key.
   const hasEncryptingHalf = locator.class === 'private' && (uses.includes('decrypt') || uses.includes('unwrap'));
   if (encrypts(uses) || (hasEncryptingHalf && entry?.isSwitchedOff !== true)) return 1;
-  return uses.length > 0 || entry === undefined || retirementOf(entry) === undefined ? 2 : 3;
+  return uses.length > 0 || entry === undefined || outOfService(entry) === undefined ? 2 : 3;
 }
 
 /**
@@ -33,7 +34,7 @@ export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
   if (!entry.isSwitchedOff) return 0;
   const uses = usesNow(entry);
   if (encrypts(uses)) return 0;
-  return uses.length === 0 && retirementOf(entry) !== undefined ? 2 : 1;
+  return uses.length === 0 && outOfService(entry) !== undefined ? 2 : 1;
 }
 
 const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
@@ -56,7 +57,7 @@ export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefi
   let since: number | undefined;
   for (const key of keys) {
     const isWaiting = key.destroyed === undefined && (key.isStatedUnused || stepsInForce(key) === 2);
-    const at = isWaiting ? startOfWaiting(key)?.at : undefined;
+    const at = isWaiting ? outOfService(key)?.at : undefined;
     if (at !== undefined) since = Math.max(since ?? at, at);
   }
   return since === undefined || days === undefined ? undefined : since + days * DAY_MS;

@@ -18,7 +18,7 @@ import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
 import { mergeTasks, type Task } from './tasks.ts';
-import { isUnidentified, taskAbout, workingKeyTasks } from './working-keys.ts';
+import { isLeftAlone, taskAbout, workingKeyTasks } from './working-keys.ts';
 
 export interface Standing {
   readonly migration: FollowedMigration;
@@ -47,8 +47,7 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const lacksStatement = (key: KeyEntry): boolean =>
     (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
   // Step 3 asks for the statement about other data, even if every key has a copy.
-  const unstated =
-    next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isUnidentified(key, migration)) : [];
+  const unstated = next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isLeftAlone(key, migration)) : [];
   const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
   const all = mergeTasks(tasks, [...working, ...taskAbout('last-statement', unstated)]);
   return { migration, tasks: withRemedies(all, migration, { wave: next.wave }), next };

@@ -16,13 +16,17 @@ export const isWorkingKey = (
   { from }: Pick<FollowedMigration, 'from'>,
 ): boolean => hasFixedUses === true || !canSwitchOffKeys(from);
 
-/** True if the migration retires this key on a statement. Without the consent, the first two steps block the key. */
+/** True if the migration retires this key on a statement. */
 export const isRetiredByStatement = (key: Pick<KeyView, 'hasFixedUses'>, migration: FollowedMigration): boolean =>
   migration.choices.isWithoutSwitchOff && isWorkingKey(key, migration);
 
 /** Nothing shows which material such a key has, so `retire` leaves it on its device. */
-export const isUnidentified = (entry: KeyEntry, migration: FollowedMigration): boolean =>
+const isUnidentified = (entry: KeyEntry, migration: FollowedMigration): boolean =>
   isRetiredByStatement(entry, migration) && entry.mark === undefined;
+
+/** True for a key that cannot be switched off, and that no step of `retire` takes. */
+export const isLeftAlone = (entry: KeyEntry, migration: FollowedMigration): boolean =>
+  migration.choices.isWithoutSwitchOff ? isUnidentified(entry, migration) : isWorkingKey(entry, migration);
 
 /** Returns no task if there are no keys. */
 export function taskAbout(kind: TaskKind, keys: readonly NamedKey[], fields: Partial<Task> = {}): readonly Task[] {
@@ -40,14 +44,18 @@ export function workingKeyTasks(
 ): readonly Task[] {
   const { isWithoutSwitchOff, unused } = migration.choices;
   const working = keys.filter((key) => isWorkingKey(key, migration));
-  const inUse = working.filter(({ objection }) => objection?.finding === 'in-use');
-  if (!isWithoutSwitchOff) return taskAbout('working-keys', step === undefined ? inUse : working);
-  const unidentified = working.filter((key) => isUnidentified(key, migration));
-  const unstated = working.filter((key) => !key.isStatedUnused && !isUnidentified(key, migration));
-  const [first] = inUse;
+  const isInUse = ({ objection }: KeyEntry): boolean => objection?.finding === 'in-use';
+  const inUse = working.filter(isInUse);
+  const unanswered = inUse.filter(({ objection }) => objection?.needsNewStatement);
+  const [first] = [...unanswered, ...inUse];
   const remarks = first === undefined ? [] : [`The check says about ${shownName(first)}: ${first.objection?.reason}.`];
+  if (!isWithoutSwitchOff) return taskAbout('working-keys', step === undefined ? inUse : working, { remarks });
+  // Nobody must be advised to delete a key by hand while an application uses it.
+  const unidentified = working.filter((key) => isUnidentified(key, migration) && !isInUse(key));
+  const isUnstated = (key: KeyEntry): boolean => !key.isStatedUnused && !isUnidentified(key, migration);
+  const unstated = unanswered.length > 0 ? [] : working.filter(isUnstated);
   return [
-    ...taskAbout('in-use', inUse, { remarks }),
+    ...taskAbout('in-use', inUse, { remarks, values: unanswered.length > 0 ? ['unused'] : [] }),
     ...taskAbout('unused', step === 2 && unused === undefined ? unstated : []),
     ...taskAbout('unidentified', unidentified),
   ];

@@ -32,6 +32,8 @@ const DAY_MS = 86_400_000;
 const OTHER_ID = 0x0101;
 const STEP_2 = 'retire-keys-2-stop-decrypting.yaml';
 const shipped = (name: string): string => readFileSync(new URL(`../../playbooks/${name}`, import.meta.url), 'utf8');
+const REWORDED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'the quarterly job is stopped, says Bert');
+const UNSTATED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'tbd');
 const LOGINS = 'key.is_login';
 const SIGNERS = [aSigner('billing', SIGNER_ID), aSigner('mail', OTHER_ID)];
 const aMacKey = (label: string, id: number, algorithm: 'hmac-sha256' | 'hmac-sha512', isExportable = true): NewKey => [
@@ -208,6 +210,29 @@ describe('the consent and the statement', () => {
     expect(text).toContain("an application that has keyferry's own login cannot be told apart");
   });
 
+  test('a statement that was removed from the migration needs step 2 again, also when it is back', async () => {
+    const fixture = await stated();
+    fixture.describe(UNSTATED);
+    await check(fixture, 0);
+    fixture.describe(WITHOUT_SWITCH_OFF);
+    await check(fixture, 0);
+    passDays(31);
+    expect(await fixture.retire(4, 3)).toMatchObject({ runs: [], next: 'keyferry retire --step 2' });
+    await fixture.retire(0, 2);
+    await destroy(fixture);
+    fixture.describe(UNSTATED);
+    expect(await screenOf(fixture, 'overview')).not.toMatch(CALLED_OFF);
+  });
+
+  test('a statement that was typed, or that is only reworded, stays in force', async () => {
+    const [typed, reworded] = [await moved(), await stated()];
+    typed.describe(UNSTATED);
+    await typed.retire(0, 2, '-i', `unused=${UNUSED}`);
+    reworded.describe(REWORDED);
+    for (const fixture of [typed, reworded])
+      expect(waits(await fixture.retire(4, 3, '--skip-wait'))).toEqual(['signatures']);
+  });
+
   test('a rollback withdraws the statement', async () => {
     const fixture = await moved();
     const { runs } = await fixture.retire(0, 2);
@@ -225,6 +250,7 @@ describe('the consent and the statement', () => {
       'the consent is taken back',
       (fixture: MigrationFixture) => fixture.describe(WITHOUT_SWITCH_OFF.replace('true', 'false')),
     ],
+    ['the statement is removed', (fixture: MigrationFixture) => fixture.describe(UNSTATED)],
     ['step 2 is rolled back', (fixture: MigrationFixture, run: string) => fixture.json(0, 'rollback', run, '--yes')],
   ])('a signed run destroys nothing after %s', async (_name, change) => {
     const fixture = await moved();
@@ -362,8 +388,54 @@ describe('the audit log', () => {
         /may still use 1 key \(billing\)[\s\S]*Next: keyferry retire --step 2\n/,
       );
     passDays(10);
+    fixture.describe(REWORDED);
     await fixture.retire(0, 2);
     passDays(25);
+    expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
+  });
+
+  test('only a statement that is newer than the report of a use settles it, and the approvers read of it', async () => {
+    const fixture = await moved();
+    const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';
+    await asApplication(fixture, (application) => sign(application, SIGNER_ID));
+    fixture.describe(WITHOUT_SWITCH_OFF.replace(UNUSED, 'nobody uses them, says Anna'));
+    expect(await screenOf(fixture, 'retire', '--step', '2', '--yes')).toMatch(/billing: the audit log shows/);
+    expect((await fixture.retire(4, 2)).runs).toEqual([]);
+    await fixture.json(0, 'rollback', run, '--yes');
+    fixture.describe(WITHOUT_SWITCH_OFF);
+    await fixture.retire(4, 2);
+    expect(await findings(fixture)).toEqual({ billing: 'in-use' });
+
+    fixture.describe(REWORDED);
+    await fixture.retire(0, 2);
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.json(0, 'approval-request', '--out', 'texts');
+    const [name = ''] = readdirSync(join(fixture.dir, 'texts'));
+    expect(readFileSync(join(fixture.dir, 'texts', name), 'utf8')).toMatch(/billing was in use after an earlier step 2/);
+  });
+
+  test('a use keeps a wrap key, which no statement covers', async () => {
+    const kek: NewKey = ['generate-wrap-key', { id: 5, label: 'kek', algorithm: 'aes256-ccm-wrap', can: ['wrap-data', 'unwrap-data'], delegates: [] }];
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
+    await prepareYubiHsm(fixture, [aMacKey('tokens', 7, 'hmac-sha256', false), kek]);
+    fixture.describe(WITHOUT_SWITCH_OFF);
+    await fixture.migrate(0, '--cut-over');
+    await fixture.retire(4, 2);
+    await asApplication(fixture, (application) => application.call('wrap-data', withId(5, Buffer.alloc(16))));
+    expect(await findings(fixture)).toEqual({ kek: 'in-use' });
+    expect(await screenOf(fixture, 'check')).not.toMatch(/delete it with the tools/);
+    fixture.describe(REWORDED);
+    await check(fixture, 0);
+  });
+
+  test('a missing record keeps all keys until step 2 is repeated', async () => {
+    const fixture = await stated();
+    rmSync(recordOf(fixture));
+    passDays(31);
+    expect(await findings(fixture)).toEqual({ billing: 'in-use', mail: 'in-use' });
+    expect(await fixture.retire(4, 3)).toMatchObject({ runs: [], next: 'keyferry retire --step 2' });
+    await fixture.retire(0, 2);
+    await check(fixture, 0);
     expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
   });
 
@@ -393,7 +465,6 @@ describe('the audit log', () => {
       },
       /has a gap since step 2/,
     ],
-    ['has lost its record', (fixture: MigrationFixture) => rmSync(recordOf(fixture)), /has a gap since step 2/],
     [
       'is off',
       (fixture: MigrationFixture) => asAdministrator(fixture, (client) => setAudit(client, false)),

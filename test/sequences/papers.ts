@@ -144,6 +144,7 @@ export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pa
   const lines = block.lines.map((line) =>
     line
       .replace('# without-switch-off', 'without-switch-off')
+      .replace(/(?<=unused: )"the last application.*"/, `"${UNUSED}, and again at ${Date.now()}"`)
       .replace(/(?<=unused: )".*NAME"/, `"${UNUSED}"`)
       .replace(/(?<=elsewhere: )".*NAME.*"/, `"${STATEMENT}"`),
   );
@@ -152,7 +153,7 @@ export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pa
   fixture.transcript.push(['paste', ...lines].join('\n    '));
   const migration = parse(text);
   papers.isWithoutSwitchOff = migration['without-switch-off'] === true;
-  papers.isStatedUnused = migration.inputs.unused === UNUSED;
+  papers.isStatedUnused = migration.inputs.unused?.startsWith(UNUSED) === true;
   papers.isStated = migration.inputs.elsewhere === STATEMENT;
 }
 

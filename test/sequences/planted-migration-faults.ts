@@ -163,7 +163,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the gate ignores the audit log of a YubiHSM',
-    replacements: [[APPLICATIONS, 'await useSince(key, stated)', 'undefined']],
+    replacements: [[APPLICATIONS, 'await askLog(key, stated)', 'undefined']],
     sequence: { theme: 'from-yubihsm', victim: 'ec', start: 4, steps: ['use source', 'retire 3'] },
     violation: /^loss: payments-\w+ was destroyed, although an application has used it since step 2/,
   },

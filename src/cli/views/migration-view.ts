@@ -219,6 +219,7 @@ export async function showMigrationResult(
     ...(cutOverKeys === 0 ? [] : [cutOver]),
     ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
     ...publicKeyLines(publicKeyFiles),
+    ...(result.advice ?? []).map(escapeControls),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),

@@ -18,7 +18,7 @@ export const CAUSES = {
   'no-import': 'neither the ledger nor an open key service shows an import of it',
   'no-backup': 'no mark, run or folder shows that it belongs to a backup',
   'no-token-name': 'its copy or successor has no label or id on an open PKCS#11 device',
-  'not-stated': 'no run has recorded a statement that it is unused',
+  'not-stated': 'no statement that it is unused is in force',
   reversible: 'it only loses a use, which a rollback switches on again',
   'switched-on-again': 'this rollback switches the uses of its source on again',
   'own-object': 'keyferry has created it for its own work',
@@ -40,6 +40,8 @@ export interface Open {
   readonly file?: string;
   /** The differences of a new certificate from its request, by their names in `allow_changed`. */
   readonly changed?: readonly string[];
+  /** True if step 2 takes the key only with a new text in the input `unused`. */
+  readonly needsNewStatement?: true;
 }
 
 export interface NotConcerned {

@@ -7,27 +7,14 @@ import type { RetirementVerdict } from '../../device/built-in/connection.ts';
 import { dayOf } from '../../encoding/quantities.ts';
 import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
 import { hasFixedUses } from '../../keys/working-key.ts';
-import { isOff, type KeyEntry, type SwitchOff } from '../entry.ts';
+import type { KeyEntry } from '../entry.ts';
 import type { Ledger } from '../ledger.ts';
+import { hasRemovedStatement, outOfService } from '../out-of-service.ts';
 
 export const DAY_MS = 86_400_000;
 
 /** The default of retire-keys-3-destroy. */
 export const WAITING_DAYS = 30;
-
-/** Undefined if no run has switched off the decryption of the key, or if that was rolled back. */
-export function retirementOf({
-  encryption,
-  decryption,
-}: Pick<KeyEntry, 'encryption' | 'decryption'>): SwitchOff | undefined {
-  if (!isOff(decryption)) return undefined;
-  // If the clock was wrong and a key stopped encrypting after it stopped decrypting, the later time counts.
-  return { ...decryption, at: Math.max(decryption.at, encryption?.state === 'off' ? encryption.at : 0) };
-}
-
-/** Like `retirementOf`, but the statement about a key that cannot be switched off counts too. */
-export const startOfWaiting = (entry: KeyEntry): Pick<SwitchOff, 'by' | 'at' | 'isOver'> | undefined =>
-  entry.isStatedUnused ? entry.unused : retirementOf(entry);
 
 export interface WaitingTime {
   readonly ledger: Ledger;
@@ -42,7 +29,7 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   const uses = usesIn(record.attributes);
   const entry = ledger.find(record);
   if (uses.length > 0 && entry?.isStatedUnused !== true) return refuse(whyWorking(record, entry));
-  const retirement = entry && startOfWaiting(entry);
+  const retirement = outOfService(entry);
   if (retirement === undefined)
     return refuse(
       'no run in this state directory has retired it; use the state directory of the run that did, or run stop-decrypting here, which starts the waiting time today',
@@ -66,5 +53,7 @@ function whyWorking(record: KeyRecord, entry: KeyEntry | undefined): string {
   if (!hasFixedUses(record))
     return `can still ${usesIn(record.attributes).join(', ')}; run stop-encrypting and stop-decrypting first`;
   if (entry?.objection?.finding === 'in-use') return entry.objection.reason;
+  if (entry !== undefined && hasRemovedStatement(entry))
+    return 'the statement unused was removed from its migration, so it needs step 2 again';
   return 'it cannot be switched off, and step 2 has not recorded that it is unused';
 }

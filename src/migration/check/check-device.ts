@@ -27,6 +27,7 @@ import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
 import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
+import { hasRemovedStatement } from '../../ledger/out-of-service.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { addTo } from '../../lists-by-key.ts';
@@ -301,7 +302,8 @@ class Check {
       Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
     const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
     const contents = () => [contentOfKey(key, this.#decisions.salt)];
-    return await this.#decided(result, { object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    const decided = await this.#decided(result, { object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    return entry && hasRemovedStatement(entry) ? { ...decided, removedStatement: entry.unused?.by.run } : decided;
   }
 
   async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {
@@ -340,6 +342,8 @@ class Check {
     if (finding === 'shared-name') return { finding, reason };
     const copy = this.#keptCopy(verdict);
     const result = { finding, reason, lost, unshared, ...(copy && { copy }), ...(changed && { changed }) };
+    if (answers.applications?.state === 'open' && finding === 'in-use')
+      return { ...result, needsNewStatement: answers.applications.needsNewStatement };
     if (isBlocked) return file === undefined ? result : { ...result, file };
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));

@@ -42,8 +42,8 @@ export async function knownRuns(
 ): Promise<KnownRuns> {
   const ledger = await withMigrations(home, given);
   ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
-  ledger.readUsage = async (device) =>
-    logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device) : null;
+  ledger.readUsage = async (device, reported) =>
+    logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device, reported) : null;
   let trust: Promise<TrustRecord> | undefined;
   ledger.bindTrust = async (statement, keys) => {
     trust ??= import('../../ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));

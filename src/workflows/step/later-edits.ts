@@ -6,8 +6,9 @@
 import { dayOf } from '../../encoding/quantities.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
-import { DAY_MS, startOfWaiting } from '../../ledger/gate/waiting-time.ts';
+import { DAY_MS } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
+import { outOfService } from '../../ledger/out-of-service.ts';
 import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
 import { readInput } from '../../playbook/inputs.ts';
@@ -69,7 +70,7 @@ export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: 
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
   if (choices === undefined || source.kind !== 'key') return null;
   const entry = ledger.find(source.record);
-  const retirement = entry && startOfWaiting(entry);
+  const retirement = outOfService(entry);
   return whyTooFewSignatures(run, choices) ?? (retirement ? whyTooEarly(run, choices, retirement.at) : null);
 }
 

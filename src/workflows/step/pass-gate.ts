@@ -147,7 +147,14 @@ const hasOtherUnused = (planned: PlanItem | null, { answers }: Verdict): boolean
 
 async function statedAbout(run: GatedRun, step: Step, { locator }: KeyRecord): Promise<Passage['stated']> {
   const usage = await run.gate.ledger.readUsage(boundDevice(run.devices, step.target).device);
-  return { fingerprint: locator.fingerprint, logPosition: usage?.position, logEntry: usage?.last?.number };
+  const isFromFile = migrationOf(run.plan) !== undefined && run.plan.typedInputs?.includes('unused') !== true;
+  return {
+    fingerprint: locator.fingerprint,
+    isFromFile: isFromFile || undefined,
+    logStart: usage?.start,
+    logPosition: usage?.position,
+    logEntry: usage?.last?.number,
+  };
 }
 
 const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['inputs'] =>
@@ -264,7 +271,7 @@ export async function whyResultsStay(
     isRollback,
     device: sourceRole(run.playbook),
     planned: source.record,
-    switchesOn: facts.has('encryption-off') || facts.has('decryption-off'),
+    switchesOn: facts.has('encryption-off') || facts.has('decryption-off') || facts.has('unused'),
     copies: createdKeys(results, source.record),
     opener: isKeyRef(opener) ? opener : undefined,
   });

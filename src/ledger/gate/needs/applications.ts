@@ -8,19 +8,30 @@ import { whyNoStatement } from '../../../keys/statement.ts';
 import { WITHOUT_SWITCH_OFF } from '../../../keys/working-key.ts';
 import { hasMaterial, saltBytes } from '../../../proof/material.ts';
 import type { UnusedStatement } from '../../entry.ts';
+import { outOfService } from '../../out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
 
 const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
 const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
 const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
+const REMOVED = `the statement unused was removed from its migration; write a new one, and ${AGAIN}`;
 
 export async function applications(key: GoingKey): Promise<Answer> {
   const { question, old } = key;
+  if (question.loss === 'use' && question.unused === undefined) return notConcerned('reversible');
+  const recorded = old.entry?.unused;
+  const stated = question.unused === undefined && recorded?.isWithdrawn === false ? recorded : undefined;
+  const ofLog = await askLog(key, stated);
+  if (ofLog?.state === 'open') return ofLog;
   if (question.unused !== undefined) return await mayBeStated(key, question.unused);
-  if (question.loss === 'use') return notConcerned('reversible');
-  const stated = old.entry?.unused;
-  return stated === undefined || stated.isWithdrawn ? notConcerned('not-stated') : await stillHolds(key, stated);
+  if (stated !== undefined) return await stillHolds(key, stated);
+  return ofLog ?? notConcerned('not-stated');
+}
+
+async function askLog(key: GoingKey, stated: UnusedStatement | undefined): Promise<Answer | undefined> {
+  if (key.scene.ledger.loggedStatementsOf(key.old.record.locator.serial).length === 0) return undefined;
+  return await (await import('../logged-use.ts')).answerOfLog(key, stated);
 }
 
 const hasConsent = ({ scene, old }: GoingKey): boolean =>
@@ -39,9 +50,8 @@ async function mayBeStated(key: GoingKey, text: string): Promise<Answer> {
 
 async function stillHolds(key: GoingKey, stated: UnusedStatement): Promise<Answer> {
   const { old, kind, stays } = key;
-  const use = await useSince(key, stated);
-  if (use !== undefined)
-    return open('in-use', `the audit log shows that ${use} since step 2; stop that application, and ${AGAIN}`);
+  const isRemoved = outOfService(old.entry) === undefined;
+  if (kind !== 'check' && isRemoved) return open('in-use', REMOVED);
   if (kind !== 'check' && !hasConsent(key)) return open('in-use', NO_CONSENT);
   if (isUnseen(key)) return met(stays.statement(stated.text));
   const material = stated.fingerprint && { fingerprint: stated.fingerprint, salt: stated.by.salt };
@@ -49,14 +59,5 @@ async function stillHolds(key: GoingKey, stated: UnusedStatement): Promise<Answe
   if (isSame === false) return open('in-use', `another key had its name at step 2; ${AGAIN}`);
   // The device may go without such a key, but keyferry must not delete something of which it knows only the name.
   if (isSame === null && kind !== 'check') return open('in-use', UNIDENTIFIED);
-  return met(stays.statement(stated.text));
-}
-
-async function useSince({ scene, old }: GoingKey, { logPosition = 0 }: UnusedStatement): Promise<string | undefined> {
-  const record = await scene.ledger.readUsage(old.bound.device);
-  const uses = record?.uses.filter(({ position }) => position > logPosition) ?? [];
-  if (uses.length === 0) return undefined;
-  // The records of a plan have no handle.
-  const { handle } = await old.bound.device.read(old.ref, { kcv: false });
-  return uses.find((use) => use.handle === handle)?.text;
+  return isRemoved ? notConcerned('not-stated') : met(stays.statement(stated.text));
 }

@@ -3,6 +3,7 @@
  * weakness.ts compares them during the search, because the search prefers a copy that lacks nothing.
  */
 import { type KeyRecord, type Usage, usesIn } from '../../../keys/key-record.ts';
+import { outOfService } from '../../out-of-service.ts';
 import { switchingRuns, wayToSwitchOn } from '../../way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { FINDINGS } from '../findings.ts';
@@ -28,6 +29,13 @@ function usesOfSource({ scene, stays, question, source }: GoingCopy): Answer {
   if (source === null) return notConcerned('no-substitute');
   if (question.switchesOn) return notConcerned('switched-on-again');
   const lost = usesLostSince(question.planned, source);
+  const retirement = outOfService(scene.ledger.find(question.planned));
+  // The device itself shows whether a key is still switched off, but it shows no statement.
+  if (retirement?.how === 'stated')
+    return open(
+      'lost-use',
+      `its source key is stated to be unused, so applications need the copy; withdraw that statement first: keyferry rollback ${retirement.by.run}`,
+    );
   if (lost.length === 0) return met(stays.seen(scene.indexOf(question.device).bound, 'its source with all uses'));
   const { decryption, encryption } = scene.ledger.find(question.planned) ?? {};
   const remedy = wayToSwitchOn(switchingRuns(decryption, encryption));
