@@ -198,6 +198,8 @@ export interface StaysOpen {
   readAhead?(what: 'keys' | 'other-objects'): Promise<void>;
   /** Does for an open device what `needsJobs` does when it is opened. */
   loadJobs?(): Promise<void>;
+  /** Lets the device use keys that have a usage limit. Absent: its keys have no such limit. */
+  useLimitedKeys?(): Promise<void>;
 }
 
 /** No migration needs these methods. */

@@ -115,5 +115,6 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     record.isLoneCertificate && { isLoneCertificate: true },
     rights !== undefined && { rights: sharedText(rights) },
     certificateLabel !== undefined && { certificateLabel },
+    record.isOnFixedDevice && { isOnFixedDevice: true },
   );
 }

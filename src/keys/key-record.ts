@@ -272,6 +272,8 @@ export interface KeyRecord {
   readonly isCertificate?: true;
   /** True for an object of the inventory that is a certificate, if the device has no private key with its id. */
   readonly isLoneCertificate?: true;
+  /** True if the devices file says that the device refuses to switch off the uses of its keys. */
+  readonly isOnFixedDevice?: true;
   /**
    * For a key whose device has finer rights than the attributes: these rights, in a form that only its adapter reads. A
    * copy or a successor on a device of the same kind gets no others.

@@ -1,6 +1,6 @@
 /**
  * A working key is an old key that nobody can switch off, so it works until it is destroyed. All keys of a YubiHSM are
- * such keys, and so are the PKCS#11 keys that are not modifiable.
+ * such keys, and so are the PKCS#11 keys that are not modifiable, or whose device has `switch-off: false`.
  */
 import { type KeyRecord, usesIn } from './key-record.ts';
 
@@ -8,7 +8,7 @@ import { type KeyRecord, usesIn } from './key-record.ts';
 export const WITHOUT_SWITCH_OFF = 'without-switch-off';
 
 /** A key without any use counts as switched off already. */
-export const hasFixedUses = ({ attributes }: Pick<KeyRecord, 'attributes'>): boolean =>
-  attributes.modifiable === false && usesIn(attributes).length > 0;
+export const hasFixedUses = (key: Pick<KeyRecord, 'attributes' | 'isOnFixedDevice'>): boolean =>
+  (key.attributes.modifiable === false || key.isOnFixedDevice === true) && usesIn(key.attributes).length > 0;
 
 export const NO_WARNING = 'no failing application will warn of a forgotten user';

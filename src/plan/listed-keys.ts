@@ -52,7 +52,7 @@ interface Matching {
 }
 
 type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'> &
-  Partial<Pick<KeyRecord, 'attributes'>>;
+  Partial<Pick<KeyRecord, 'attributes' | 'isOnFixedDevice'>>;
 
 /** `keys` are all objects of the device. */
 export function listedKeys(
@@ -62,8 +62,8 @@ export function listedKeys(
 ): ListedKeys {
   const present = keys.map(namedKey);
   if ('found' in list) {
-    const isLeftOut = ({ locator, attributes = {} }: PresentKey): boolean =>
-      locator.class === 'public' && hasFixedUses({ attributes });
+    const isLeftOut = ({ locator, attributes = {}, isOnFixedDevice }: PresentKey): boolean =>
+      locator.class === 'public' && hasFixedUses({ attributes, isOnFixedDevice });
     const taken = list.skipsFixedHalves ? keys.filter((key) => !isLeftOut(key)).map(namedKey) : present;
     return { found: withHalves(list.found, taken), problems: [], hasOtherRows: false };
   }

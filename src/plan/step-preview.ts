@@ -5,6 +5,7 @@ import { withBuiltIns } from '../device/built-in/built-ins.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
+import { UNSPENT_USES } from '../keys/restrictions.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
 import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
@@ -173,6 +174,8 @@ async function comparisonPreview(draft: Draft, target: unknown, context: Preview
 function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonly Finding[] {
   if (context.salt === null || draft.record === null) return [];
   if (isComparable(draft.record, context)) return undeclaredComparison(draft.record, context);
+  if (draft.record.restrictions?.['usage-limit'] !== undefined)
+    return [{ level: 'block', reason: `it cannot be compared without a use; ${UNSPENT_USES}` }];
   // Most devices find the public key of a private key only by the id that both keys of the pair share.
   const isHalfLost = draft.record.class === 'private' && draft.record.locator.fingerprint === null;
   const [why, remedy] = !isHalfLost

@@ -97,6 +97,7 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
         .replace(/^# (escrow|without-switch-off)/, '$1')
         .replace('DEVICE', 'spare')
         .replace('NAME', 'Anna')
+        .replace('stopped on DATE', `stopped on day ${screens.length}`)
         .replace('DATE', 'Monday')
         .replace('REASON', 'all verifiers have the new key'),
     );
@@ -139,6 +140,8 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
   expect(typed.filter((command) => command.startsWith('retire'))).toEqual([
     'retire --step 2',
     'retire --step 3 --skip-wait',
+    // The application has signed once more, which the first new statement could not know.
+    'retire --step 2',
     'retire --step 2',
     'retire --step 3 --skip-wait',
     'retire --step 3',
@@ -411,11 +414,16 @@ describe('the audit log', () => {
     await fixture.retire(4, 3, '--skip-wait');
     await fixture.json(0, 'approval-request', '--out', 'texts');
     const [name = ''] = readdirSync(join(fixture.dir, 'texts'));
-    expect(readFileSync(join(fixture.dir, 'texts', name), 'utf8')).toMatch(/billing was in use after an earlier step 2/);
+    expect(readFileSync(join(fixture.dir, 'texts', name), 'utf8')).toMatch(
+      /billing was in use after an earlier step 2/,
+    );
   });
 
   test('a use keeps a wrap key, which no statement covers', async () => {
-    const kek: NewKey = ['generate-wrap-key', { id: 5, label: 'kek', algorithm: 'aes256-ccm-wrap', can: ['wrap-data', 'unwrap-data'], delegates: [] }];
+    const kek: NewKey = [
+      'generate-wrap-key',
+      { id: 5, label: 'kek', algorithm: 'aes256-ccm-wrap', can: ['wrap-data', 'unwrap-data'], delegates: [] },
+    ];
     const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
     await prepareYubiHsm(fixture, [aMacKey('tokens', 7, 'hmac-sha256', false), kek]);
     fixture.describe(WITHOUT_SWITCH_OFF);

@@ -21,7 +21,7 @@ import {
   NAMED_CURVES,
 } from '../../keys/key-record.ts';
 import { type HalfName, type PublicKey, pemFromSpki, spkiFromPem } from '../../keys/public-key.ts';
-import { namesOf, RESTRICTION_NAMES, type Restrictions } from '../../keys/restrictions.ts';
+import { isInheritable, namesOf, RESTRICTION_NAMES, type Restrictions } from '../../keys/restrictions.ts';
 import type { SealedFingerprint } from '../../keys/sealed-fingerprint.ts';
 import { traitsFrom, traitsText } from '../../keys/traits.ts';
 import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
@@ -174,7 +174,7 @@ function withTraits(packed: PackedKey, words: readonly string[]): PackedKey | un
 /** The comments for people follow from the other lines. */
 function withComments(lines: readonly string[]): string {
   const isInNotes = (name: string): boolean => lines.some((each) => each.startsWith(`${NOTE}${name}: `));
-  const names = RESTRICTION_NAMES.filter((name) => name !== 'quorum' && isInNotes(name)).join(', ');
+  const names = RESTRICTION_NAMES.filter((name) => isInheritable(name) && isInNotes(name)).join(', ');
   const warning =
     names && `# If p11unwrap opens this file, the key loses these restrictions: ${names}. keyferry keeps them.\n`;
   const quorum = isInNotes('quorum') ? '# The original key needs a quorum of users. No copy gets that quorum.\n' : '';

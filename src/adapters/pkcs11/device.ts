@@ -99,11 +99,17 @@ export class Pkcs11Device
   readonly #token: Token;
   readonly #options: Pkcs11DeviceOptions;
   readonly fill?: (request: FillRequest) => Promise<number>;
+  readonly useLimitedKeys?: () => Promise<void>;
 
   constructor(options: Pkcs11DeviceOptions) {
     super(options.token, MOVE_ACTIONS, async () => (await loadJobs()).PKCS11_ACTIONS);
     this.#token = options.token;
     this.#options = options;
+    const { usageLimits } = options.token;
+    if (usageLimits !== undefined)
+      this.useLimitedKeys = async () => {
+        usageLimits.isAccepted = true;
+      };
     if (options.description.trust === 'simulated') {
       this.fill = (request) =>
         this.#token.guard('changing', 'make keys', async () => (await loadJobs()).fillToken(this.#token, request));

@@ -39,6 +39,15 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
       description:
         'whether the device can store certificates. By default, keyferry finds out by creating a temporary certificate',
     }),
+    'switch-off': optional({
+      kind: 'boolean',
+      description:
+        'false: the device refuses to switch off the uses of its keys. By default, keyferry tries that with a session key',
+    }),
+    'use-limited-keys': optional({
+      kind: 'boolean',
+      description: 'true: keyferry may use keys that have a usage limit, also in commands without the input allow_lost',
+    }),
     rates: optional({
       kind: 'map',
       of: { kind: 'number' },
@@ -124,6 +133,8 @@ export function readCapabilities(values: Values, profile: Pkcs11Profile): Capabi
       : undefined,
     valueLenOnUnwrap: readBoolean(overrides, 'value-len-on-unwrap'),
     certificates: readBoolean(overrides, 'certificates'),
+    switchOff: readBoolean(overrides, 'switch-off'),
+    useLimitedKeys: readBoolean(overrides, 'use-limited-keys'),
     rates: overrides.rates as Readonly<Record<string, number>> | undefined,
     probe: readBoolean(overrides, 'probe'),
   });

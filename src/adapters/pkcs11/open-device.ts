@@ -132,7 +132,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     };
     const listed = await connection.module.C_GetMechanismList(info.slot);
     const mechanisms = new Set([...listed, ...(options.profile.unlistedMechanisms ?? [])]);
-    const token = makeToken(options, connection, {
+    const token = await makeToken(options, connection, {
       info: withTag(info, options.serialTag),
       isPinTyped,
       lacksLogin: access === 'public',
@@ -177,14 +177,25 @@ const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>
     ? info
     : { ...info, serial: taggedSerial(info.serial, tag), shownSerial: info.serial };
 
-function makeToken(
+/** People also open a Luna with the adapter `pkcs11`. On other devices, the attribute may mean something else. */
+async function usageLimitsOf(
+  { profile, capabilities }: OpenPkcs11Options,
+  info: TokenInfo,
+): Promise<Token['usageLimits']> {
+  if (profile.adapter !== 'luna-classic' && !/luna/i.test(info.model)) return undefined;
+  const { UsageLimits } = await import('./module/usage-limits.ts');
+  return new UsageLimits(capabilities?.useLimitedKeys === true);
+}
+
+async function makeToken(
   options: OpenPkcs11Options,
   connection: Connection,
   known: Pick<Token, 'info' | 'isPinTyped' | 'lacksLogin' | 'mechanisms' | 'abilities'>,
-): Token {
+): Promise<Token> {
   const { info } = known;
   const { name, profile, capabilities = {} } = options;
-  const { module } = connection;
+  const usageLimits = await usageLimitsOf(options, info);
+  const module = usageLimits?.guard(connection.module) ?? connection.module;
   const sessions = info.maxSessions === 0 ? options.sessions : Math.min(options.sessions, info.maxSessions - 1);
   return new Token({
     ...known,
@@ -200,6 +211,8 @@ function makeToken(
     settle: capabilities.settle ?? profile.settle,
     isProbing: capabilities.probe ?? true,
     restrictionMemory: new RestrictionMemory(options.home, info),
+    canSwitchOff: capabilities.switchOff,
+    usageLimits,
     storesCertificates: capabilities.certificates,
   });
 }

@@ -13,7 +13,7 @@ import type { SessionPool } from './login/session-pool.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './module/attribute-codec.ts';
 import { asKeyferryError, type CallContext, isGone, isUnexplained, ONE_SESSION_ADVICE } from './module/ckr-errors.ts';
 import { confirmed } from './module/confirmed-failure.ts';
-import { CKA, ckrName } from './module/constants.ts';
+import { CKA, ckrName, LUNA_CKA } from './module/constants.ts';
 import {
   type Attribute,
   type AttributeReading,
@@ -25,6 +25,7 @@ import {
 } from './module/cryptoki.ts';
 import { answerOrRefusal, attempt } from './module/optional-calls.ts';
 import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
+import type { UsageLimits } from './module/usage-limits.ts';
 import { KeyCache } from './objects/key-cache.ts';
 import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, readFacts } from './objects/key-facts.ts';
 import { ObjectIndex, type ObjectName, parseName, put } from './objects/object-index.ts';
@@ -73,6 +74,8 @@ export type TokenOptions = Pick<
   | 'isPinTyped'
   | 'lacksLogin'
   | 'storesCertificates'
+  | 'canSwitchOff'
+  | 'usageLimits'
   | 'abilities'
 >;
 
@@ -98,6 +101,10 @@ export class Token {
   readonly lacksLogin: boolean;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
   readonly storesCertificates: boolean | undefined;
+  /** Whether the uses of keys can be switched off, according to the devices file. */
+  readonly canSwitchOff?: boolean | undefined;
+  /** Only for a Luna. */
+  readonly usageLimits?: UsageLimits | undefined;
   readonly abilities: Readonly<Omit<Abilities, 'onlyDecryptsTripleDes'>> & Pick<Abilities, 'onlyDecryptsTripleDes'>;
   /** The latest salt of a call, which Pkcs11Device sets. With it, fingerprints distinguish keys with the same name. */
   salt: Uint8Array | null = null;
@@ -122,6 +129,8 @@ export class Token {
     this.isPinTyped = options.isPinTyped;
     this.lacksLogin = options.lacksLogin;
     this.storesCertificates = options.storesCertificates;
+    this.canSwitchOff = options.canSwitchOff;
+    this.usageLimits = options.usageLimits;
     this.abilities = options.abilities;
   }
 
@@ -210,7 +219,9 @@ export class Token {
     const known = request.more === undefined ? shared?.facts(request.handle) : undefined;
     const lacksCheckValue = request.withCheckValue && known?.class === 'secret' && known.checkValue === undefined;
     if (known?.class === request.keyClass && !lacksCheckValue) return { facts: known, readings: [] };
-    const more = this.#hasUniqueIds === true ? [...(request.more ?? []), CKA.UNIQUE_ID] : request.more;
+    const more = [...(request.more ?? [])];
+    if (this.#hasUniqueIds === true) more.push(CKA.UNIQUE_ID);
+    if (this.usageLimits !== undefined) more.push(LUNA_CKA.USAGE_LIMIT);
     const result = await this.pool.use((session) => readFacts(this.module, session, { ...request, more }));
     this.cache.addFacts(result.facts, version);
     return result;

@@ -34,6 +34,10 @@ export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesI
 export const allowing = (names: readonly string[], allowed = ''): string =>
   `allow-lost (-i allow_lost=${[...new Set([...allowedLosses(allowed), ...names])].filter(Boolean).join(',')})`;
 
+/** test/cli/usage-limits.long.test.ts counts these uses. */
+const spentUses = (lost: Restrictions): string =>
+  `its usage limit is ${lost['usage-limit']}, and once that loss is accepted, each command spends up to 10 of its uses (20 of an HMAC key), and more for listed files`;
+
 /** `lost`: the restrictions of the source key that the device cannot give to the new key. */
 export function lossFindings(lost: Restrictions, device: string, allowed: string | undefined): readonly Finding[] {
   const allowedNames = allowedLosses(allowed);
@@ -47,11 +51,13 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
     refused && `${device} cannot give its copy the restriction ${refused}`,
     unknown &&
       `${unknown} cannot be read on the old device, so the key may have a restriction that its copy would lack`,
+    blocking.includes('usage-limit') && spentUses(lost),
     `to move it without, set ${allowing(blocking, allowed)}`,
   ];
   return [
     ...(blocking.length > 0 ? [block(reasons.filter(Boolean).join('; '))] : []),
     ...(dropped ? [note(`arrives without the restriction ${dropped}, as allow-lost permits`)] : []),
+    ...(accepted.includes('usage-limit') ? [note(spentUses(lost))] : []),
     ...(unread ? [note(`${unread} cannot be read, so the copy gets none, as allow-lost permits`)] : []),
   ];
 }

@@ -10,13 +10,14 @@ import {
   ENCRYPTING,
   inWords,
   type KeyAttributes,
+  type KeyRecord,
   type KeyRef,
   USAGE_ATTRIBUTES,
   type Usage,
   usesIn,
 } from '../../keys/key-record.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
-import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
+import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
 import { object, required } from '../../schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
@@ -28,7 +29,7 @@ export interface UsageSwitch<Connection> {
   /** True if each use is changed by a call of its own, so that an interruption can leave some of them on. */
   readonly isOneByOne: boolean;
   /** Returns why the device cannot switch off these uses, or null. */
-  refusal(connection: Connection, uses: readonly Usage[]): string | null;
+  refusal(connection: Connection, uses: readonly Usage[]): Promise<string | null>;
   /** Finds the one key. `set` changes its uses, and returns the attributes that the key has afterwards. */
   open(
     connection: Connection,
@@ -89,7 +90,10 @@ const STOPS: readonly Stop[] = [
 const UNKNOWN_USES =
   'the uses of its type are unknown, so keyferry cannot switch them off; retire it with the tool of the vendor';
 
-const FIXED_USES = `its usage can never be changed (CKA_MODIFIABLE is false); keyferry retire takes such a key if the migration says ${WITHOUT_SWITCH_OFF}: true`;
+function whyFixed({ isOnFixedDevice }: KeyRecord): string {
+  const cause = isOnFixedDevice ? 'its device has switch-off: false' : 'CKA_MODIFIABLE is false';
+  return `its usage can never be changed (${cause}); keyferry retire takes such a key if the migration says ${WITHOUT_SWITCH_OFF}: true`;
+}
 
 function stopUsing<Connection extends ActingConnection>(
   usageSwitch: UsageSwitch<Connection>,
@@ -123,16 +127,16 @@ function stopUsing<Connection extends ActingConnection>(
       establishes,
       role: { kind: 'retire', key: 'key' },
     },
-    preview(connection, { key: ref }): readonly Finding[] {
+    async preview(connection, { key: ref }): Promise<readonly Finding[]> {
       if (ref?.record === undefined) return [];
       const { attributes } = ref.record;
       const [early, planned] = [usesIn(attributes, before), plannedUses(ref)];
-      if (attributes.modifiable === false && early.length + planned.length > 0) return [block(FIXED_USES)];
+      if (hasFixedUses(ref.record) && early.length + planned.length > 0) return [block(whyFixed(ref.record))];
       if (early.length > 0) return [block(`can still ${inList(early)}; run stop-encrypting first`)];
       const isUnknown = establishes === 'decryption-off' && hasUnknownUses(ref.record);
       if (isUnknown && ref.record.class === 'private') return [block(UNKNOWN_USES)];
       if (planned.length === 0) return [{ level: 'duplicate', reason: `${inList(uses)} are already off` }];
-      const refusal = usageSwitch.refusal(connection, planned);
+      const refusal = await usageSwitch.refusal(connection, planned);
       if (refusal !== null) return [block(refusal)];
       const derives = attributes.derive === true && !uses.includes('derive');
       return [

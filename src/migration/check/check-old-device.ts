@@ -69,7 +69,9 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
   const list = options.leave ?? migration?.choices?.leave;
   const leave = list === undefined ? null : readLeaveList(list);
-  const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
+  const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
+  const acceptedLosses = { device: names.old, names: [...allowed, ...lossesIn(options.input.allow_lost)] };
+  const open = await deviceOpener(caller, { options, acceptedLosses, order: Object.keys(file.devices) });
   let opened = await openDevices(caller, settings, open);
   try {
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
@@ -99,7 +101,6 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     }).finally(display.stop);
     // This check would replace the record that it does not understand, or a check that has understood it.
     if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
-    const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
     const results = checked.objects.map(({ result }) => result);
     const consent = { allowed, migration: migration?.file };
     const switchedOff = switchedOffUses(checked, ledger, allowed);

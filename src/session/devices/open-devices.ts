@@ -20,6 +20,7 @@ import { packageVersion } from '../package-files.ts';
 import { driverOf } from '../project/registry.ts';
 import { DEFAULT_SESSIONS, type Needs } from './device-pool.ts';
 import { serialTagOf, tellApart } from './equal-serials.ts';
+import type { AcceptedLosses } from './limited-keys.ts';
 
 /** Finds a device by its name in the devices file. Throws `device-unknown` with the most similar name as a hint. */
 export function namedDevice(
@@ -69,6 +70,7 @@ export interface OpenOptions {
    * Default: `all`.
    */
   readonly needed?: 'all' | 'any';
+  readonly acceptedLosses?: AcceptedLosses;
   /** The serial numbers in the stored plan for which the devices are opened. */
   readonly plannedSerials?: readonly string[] | undefined;
 }
@@ -139,6 +141,10 @@ export async function deviceOpener(caller: Caller, request: OpenOptions): Promis
     const needs = { sessions, wrapMechanisms, needsJobs, serialTag };
     const lent = await pool?.lend(settings, needs, (all) => connect(settings, all, secrets));
     const device = lent?.device ?? (await connect(settings, needs, secrets));
+    if (device.useLimitedKeys !== undefined) {
+      const { mayUseLimitedKeys } = await import('./limited-keys.ts');
+      if (mayUseLimitedKeys(settings.name, options, request.acceptedLosses)) await device.useLimitedKeys();
+    }
     const bound = { role, settings, description: lent?.description ?? (await device.describe()), device };
     secretsOf.set(bound, secrets);
     return bound;

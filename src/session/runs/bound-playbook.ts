@@ -4,11 +4,12 @@ import { type AdapterSpec, type BoundDevice, type DeviceSettings, isKind } from 
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../journal/device-claims.ts';
+import { lossesIn } from '../../keys/allowed-losses.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../../ledger/ledger.ts';
 import { deviceUses, usedObjects } from '../../plan/device-use.ts';
-import { hasGatedStep, losingRoles, needsLedger } from '../../plan/gated-steps.ts';
+import { differencesOf, hasGatedStep, losingRoles, needsLedger } from '../../plan/gated-steps.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import { lockedDevices, usableMechanisms } from '../../plan/routes.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
@@ -179,6 +180,13 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     wrapMechanisms: usableMechanisms(playbook, inputs),
     needsJobs: needsFiles || withoutJobs.some((adapter) => namesJob(adapter, actionsOf(playbook))),
     order,
+    acceptedLosses: {
+      device: playbook.over?.kind === 'keys' ? bound.get(playbook.over.from)?.name : undefined,
+      names: [
+        ...lossesIn(inputs.allow_lost),
+        ...playbook.each.flatMap((step) => differencesOf(step, { inputs, steps: {} })),
+      ],
+    },
     plannedSerials: plan?.devices.map(({ serial }) => serial),
   });
   const declared = await openDevices(caller, bound, open);

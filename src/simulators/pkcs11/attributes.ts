@@ -2,7 +2,7 @@
  * The attributes of simulated keys and certificates: their types, the rules for changing them, and how their values are
  * encoded.
  */
-import { CKA, CKO } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKO, LUNA_CKA } from '../../adapters/pkcs11/module/constants.ts';
 import type { Way } from './personality.ts';
 
 /**
@@ -123,6 +123,8 @@ const ATTRIBUTE_ROWS: readonly AttributeRow[] = [
   other('date', CKA.END_DATE, KEYS, ALWAYS, 'free'),
   other('bytes', CKA.APPLICATION, DATA, CREATE),
   other('bytes', CKA.OBJECT_ID, DATA, CREATE),
+  other('ulong', LUNA_CKA.USAGE_LIMIT, KEYS, ALWAYS),
+  other('ulong', LUNA_CKA.USAGE_COUNT, KEYS, ALWAYS),
 ];
 
 const BY_TYPE: ReadonlyMap<number, AttributeRow> = new Map(ATTRIBUTE_ROWS.map((row) => [row.type, row]));

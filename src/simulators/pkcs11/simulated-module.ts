@@ -36,6 +36,7 @@ import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
 import { type CheckedTemplate, checkSearch, classIn, requestedFlags, unlistableClasses } from './template.ts';
+import { countUse } from './usage-count.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 
 export interface SimulatedModuleOptions {
@@ -410,6 +411,7 @@ class Module implements SimulatedModule {
     const row = this.#mechanism(mechanism.type, CKF_MECHANISM[request.function]);
     const input = { row, mechanism, key, data: request.data, refusals: this.#personality.refusals };
     checkKeyFits(input, request.function);
+    if (request.function !== 'DECRYPT') countUse(slot, key);
     return input;
   }
 }

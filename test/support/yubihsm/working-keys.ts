@@ -68,7 +68,7 @@ export async function setAudit(client: DeviceClient, isOn: boolean, names = Obje
 export function prepareYubiHsm(folder: Folder, keys: readonly NewKey[]): Promise<void> {
   return asAdministrator(folder, async (client) => {
     for (const [command, key] of keys) await client.create(command, key);
-    const can = ['sign-ecdsa', 'sign-hmac', 'encrypt-ecb', 'export-wrapped', 'get-log-entries'] as const;
+    const can = ['sign-ecdsa', 'sign-hmac', 'encrypt-ecb', 'wrap-data', 'export-wrapped', 'get-log-entries'] as const;
     const application = await loginAs(client, { id: APPLICATION.id, label: 'application', can }, APPLICATION.password);
     await application.call('close-session');
     await setAudit(client, true);

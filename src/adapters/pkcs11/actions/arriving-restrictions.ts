@@ -10,6 +10,7 @@ import { allowedLosses, allowing, allowLost, lossFindings } from '../../../devic
 import type { KeyClass, KeyRef } from '../../../keys/key-record.ts';
 import {
   HIDDEN,
+  isInheritable,
   namesOf,
   type RestrictionName,
   type Restrictions,
@@ -80,7 +81,7 @@ async function foreseenLosses(token: Token, kind: KeyKind, restrictions: Restric
 }
 
 const undeletable = (allowed: string | undefined): string =>
-  `nobody could delete its copy, because destroyable is false; for a copy that can be deleted, set ${allowing(['destroyable'], allowed)}; for one that nobody can delete either, set allow-undeletable (-i allow_undeletable=true)`;
+  `keyferry could not delete its copy, because destroyable is false; for a copy that can be deleted, set ${allowing(['destroyable'], allowed)}; for one that keeps this restriction, set allow-undeletable (-i allow_undeletable=true)`;
 
 /** Throws CryptokiError. */
 export async function restrictionFindings(
@@ -142,8 +143,8 @@ export async function lostRestrictions(
     return namesOf(restrictions).filter((name) => actual[name] !== restrictions[name]);
   };
   if (namesOf(restrictions).length === 0) return [];
-  // A quorum, or a value that the source has not shown, cannot be set. Its absence says nothing about this device.
-  const isKnown = (name: RestrictionName): boolean => name !== 'quorum' && restrictions[name] !== HIDDEN;
+  // The absence of a restriction that cannot be set says nothing about this device.
+  const isKnown = (name: RestrictionName): boolean => isInheritable(name) && restrictions[name] !== HIDDEN;
   const missing = await missingNames();
   const ignored = missing.filter(isKnown);
   if (ignored.length > 0) await setSingly(token, handle, kind.class, restrictions, ignored);

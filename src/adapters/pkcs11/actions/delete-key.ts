@@ -4,7 +4,7 @@
  */
 
 import { saltOf } from '../../../device/kit/acting-device.ts';
-import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
+import { ABSENT, ambiguous, applied, block, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { inWords } from '../../../keys/key-record.ts';
 import { object } from '../../../schema/shape.ts';
@@ -20,6 +20,15 @@ export const deleteKey = pkcs11Action({
     outputs: {},
     establishes: 'destroyed',
     pointOfNoReturn: true,
+  },
+  preview({ profile }, { key }) {
+    if (key?.record?.attributes.destroyable !== false) return [];
+    const way = profile.attributeCommand ?? "the vendor's tool if the device allows that";
+    return [
+      block(
+        `it cannot be destroyed, because destroyable is false; set that attribute with ${way}, or list the key under leave`,
+      ),
+    ];
   },
   async perform(token, { args: { key } }) {
     const what = inWords(key.locator);

@@ -106,3 +106,9 @@ export const sessionKeyTemplate = (cko: number, ckk: number, flags: Omit<Flags, 
   ulongAttribute(CKA.KEY_TYPE, ckk),
   ...boolAttributes({ TOKEN: false, ...flags }),
 ];
+
+/** Returns the number in a Luna's CKA_USAGE_LIMIT, or undefined if it is empty or CK_UNAVAILABLE_INFORMATION. */
+export function usageLimitOf(value: Uint8Array | null): string | undefined {
+  if (value === null || value.every((byte) => byte === 0xff)) return undefined;
+  return BigInt(`0x${hexOf(value.toReversed())}`).toString();
+}

@@ -162,6 +162,9 @@ export const LUNA_CKM = {
 /** Return values of Thales Luna (joelhockey/jacknji11, CKR.java; ThalesGroup/pycryptoki, defines.py). */
 export const LUNA_CKR = { CONTAINER_OBJECT_STORAGE_FULL: 0x8000002c, KEY_NOT_ACTIVE: 0x80000136 } as const;
 
+/** From ThalesGroup/pycryptoki, `defines.py`. */
+export const LUNA_CKA = { USAGE_COUNT: 0x8000_0101, USAGE_LIMIT: 0x8000_0200 } as const;
+
 export const CKG = { MGF1_SHA1: 1, MGF1_SHA256: 2, MGF1_SHA384: 3, MGF1_SHA512: 4, MGF1_SHA224: 5 } as const;
 
 export const CKR = {

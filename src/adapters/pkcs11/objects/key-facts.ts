@@ -18,7 +18,7 @@ import { modulusBits } from '../../../keys/public-key.ts';
 import type { Restrictions } from '../../../keys/restrictions.ts';
 import type { Traits } from '../../../keys/traits.ts';
 import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongOf } from '../module/attribute-codec.ts';
-import { CKA, ckrName } from '../module/constants.ts';
+import { CKA, ckrName, LUNA_CKA } from '../module/constants.ts';
 import type { AttributeReading, Cryptoki, Handle } from '../module/cryptoki.ts';
 import { type PartialReading, partialReadings, readingOf } from '../module/retried-reads.ts';
 import { algorithmOf } from './key-algorithms.ts';
@@ -106,7 +106,7 @@ const TYPES_WITH_CHECK_VALUE: readonly number[] = [...TYPES.secret, CKA.CHECK_VA
 /** The attributes of an AES key without which a key of any kind can still be named, moved and compared. */
 export const DISPENSABLE: readonly number[] = [
   ...restrictionTypes('secret'),
-  ...[CKA.CHECK_VALUE, CKA.UNIQUE_ID, CKA.KEY_GEN_MECHANISM, CKA.TRUSTED],
+  ...[CKA.CHECK_VALUE, CKA.UNIQUE_ID, CKA.KEY_GEN_MECHANISM, CKA.TRUSTED, LUNA_CKA.USAGE_LIMIT],
 ];
 
 export interface FactsRequest {

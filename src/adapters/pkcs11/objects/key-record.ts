@@ -88,6 +88,7 @@ export async function recordOf(
     ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
     ...(facts.traits === undefined ? {} : { traits: facts.traits }),
     ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
+    ...(token.canSwitchOff === false && { isOnFixedDevice: true }),
     exportable: reason === null,
     reason,
   };

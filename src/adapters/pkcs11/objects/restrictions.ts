@@ -3,9 +3,15 @@
  * that the standard gives to every new key are no restriction.
  */
 import type { KeyClass } from '../../../keys/key-record.ts';
-import { HIDDEN, RESTRICTION_NAMES, type RestrictionName, type Restrictions } from '../../../keys/restrictions.ts';
-import { boolAttribute, boolOf, bytesOf, hexOf, ulongBytes, ulongOf } from '../module/attribute-codec.ts';
-import { CKA } from '../module/constants.ts';
+import {
+  HIDDEN,
+  isInheritable,
+  RESTRICTION_NAMES,
+  type RestrictionName,
+  type Restrictions,
+} from '../../../keys/restrictions.ts';
+import { boolAttribute, boolOf, bytesOf, hexOf, ulongBytes, ulongOf, usageLimitOf } from '../module/attribute-codec.ts';
+import { CKA, LUNA_CKA } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';
 import { decodeTemplate, encodeTemplate } from '../module/nested-template.ts';
 import { type PartialReading, readingOf } from '../module/retried-reads.ts';
@@ -63,8 +69,7 @@ const mechanisms: Codec = {
   encode: (text) => new Uint8Array(Buffer.concat(text.split(', ').map((number) => ulongBytes(Number(number))))),
 };
 
-/** PKCS#11 has no attribute for a quorum, so no new key can get one. */
-const WITH_ATTRIBUTE = RESTRICTION_NAMES.filter((name) => name !== 'quorum');
+const WITH_ATTRIBUTE = RESTRICTION_NAMES.filter(isInheritable);
 
 const CODECS: Readonly<Record<(typeof WITH_ATTRIBUTE)[number], Codec>> = {
   'allowed-mechanisms': mechanisms,
@@ -95,6 +100,9 @@ export function restrictionsIn(readings: readonly PartialReading[]): Restriction
     const text = failure === undefined ? shown : HIDDEN;
     if (text !== undefined) restrictions[name] = text;
   }
+  const limit = readingOf(readings, LUNA_CKA.USAGE_LIMIT);
+  const uses = limit.failure === undefined ? usageLimitOf(limit.value) : HIDDEN;
+  if (uses !== undefined) restrictions['usage-limit'] = uses;
   return Object.keys(restrictions).length === 0 ? undefined : restrictions;
 }
 

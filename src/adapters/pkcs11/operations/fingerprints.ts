@@ -67,6 +67,7 @@ function mechanismFor(token: Token, facts: KeyFacts, method: KeyUse): number | u
     number !== undefined && token.mechanisms.has(number) ? number : undefined;
   const mac = facts.type === 'other' ? mechanismOfAlgorithm(facts.algorithm) : MAC[facts.type];
   if (facts.class !== 'secret') return undefined;
+  if (token.usageLimits?.isAccepted === false && facts.restrictions?.['usage-limit'] !== undefined) return undefined;
   switch (method) {
     case 'encrypt-ecb':
       if (facts.type === 'des3' && token.abilities.onlyDecryptsTripleDes) return undefined;

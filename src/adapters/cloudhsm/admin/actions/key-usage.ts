@@ -21,7 +21,7 @@ const disagreement = (admin: Administration, what: string, { disagreements }: To
 
 export const USAGE_ACTIONS = usageActions<Administration>({
   isOneByOne: true,
-  refusal: () => null,
+  refusal: async () => null,
   async open(admin, ref) {
     const what = inWords(ref.locator);
     const read = async (outcome: 'not-applied' | 'unknown'): Promise<ToolKey> => {

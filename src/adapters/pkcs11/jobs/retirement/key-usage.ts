@@ -1,18 +1,33 @@
 /** Switches the uses of a key off and on through PKCS#11, all of them in one call. */
 
 import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
+import { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../../keys/key-record.ts';
 import { inWords } from '../../../../keys/key-record.ts';
 import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
 import { factsToChange, findByName, findInIndex, lookRepeatedly } from '../../objects/locate.ts';
 import type { Token } from '../../token.ts';
+import { refusalToSwitch } from './switch-trial.ts';
+
+const DECLARE = 'its policy forbids that, give it capabilities: { switch-off: false } in the devices file';
+
+/** Only the run finds a device that refuses this for stored keys alone. */
+function withSetting(error: unknown): unknown {
+  if (!(error instanceof KeyferryError)) return error;
+  const message = `${error.message} If ${DECLARE}.`;
+  return new KeyferryError(error.code, message, { ...error.toRecord(), cause: error });
+}
 
 export const USAGE_ACTIONS = usageActions<Token>({
   isOneByOne: false,
-  refusal: ({ name, profile }, uses) =>
-    profile.canSetAttributes
-      ? null
-      : `${name} cannot change the usage of an existing key through PKCS#11; switch off ${inList(uses)} with ${profile.attributeCommand ?? "the vendor's tool"}, then run this step again`,
+  async refusal(token, uses) {
+    const { name, profile } = token;
+    if (!profile.canSetAttributes)
+      return `${name} cannot change the usage of an existing key through PKCS#11; switch off ${inList(uses)} with ${profile.attributeCommand ?? "the vendor's tool"}, then run this step again`;
+    const failure = await token.guard('reading', 'switch off a throw-away key', () => refusalToSwitch(token));
+    if (failure === null) return null;
+    return `${name} refuses to switch off a session key (C_SetAttributeValue: ${failure}); if ${DECLARE}; if it refuses only session keys, write true there`;
+  },
   async open(token, ref) {
     const what = inWords(ref.locator);
     const { handle, attributes } = await token.guard('reading', `read the ${what}`, () => factsToChange(token, ref));
@@ -20,9 +35,11 @@ export const USAGE_ACTIONS = usageActions<Token>({
       attributes,
       async set(uses, value) {
         const template = uses.map((name) => boolAttribute(CKA_OF[name], value));
-        await token.guard('changing', `switch ${inList(uses)} of the ${what} ${value ? 'on' : 'off'}`, () =>
-          token.pool.use((session) => token.module.C_SetAttributeValue(session, handle, template)),
-        );
+        await token
+          .guard('changing', `switch ${inList(uses)} of the ${what} ${value ? 'on' : 'off'}`, () =>
+            token.pool.use((session) => token.module.C_SetAttributeValue(session, handle, template)),
+          )
+          .catch((error: unknown) => Promise.reject(value ? error : withSetting(error)));
         token.cache.forget(handle);
         const after = await token.guard('checking', `read the ${what} back`, () =>
           token.facts(handle, ref.locator.class),
