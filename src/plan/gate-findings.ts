@@ -2,10 +2,11 @@
 
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRecord, locatorName, renamed } from '../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName, renamed, usesIn } from '../keys/key-record.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
 import type { Gate } from '../ledger/gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../ledger/gate/verdict.ts';
+import { lossesOf, usesToInherit } from '../ledger/gate/weakness.ts';
 import type { Step } from '../playbook/model.ts';
 import { identityOf } from '../proof/material.ts';
 import type { Draft } from './decide-items.ts';
@@ -168,6 +169,8 @@ export async function withNamesakeJudged(
   }
   if (kind === 'adopted') {
     context.warnings?.add(ADOPTION_WARNING);
+    const weakness = await weaknessOfAdopted(old, holder, key).catch(itemFailure);
+    if (weakness !== null) draft.notes.push(weakness);
     // In a migration, an adoption is work that a run must record, and that approvers must see.
     if (isMigration) draft.missing = [...draft.missing, 'the adoption is not recorded yet'];
     // The adopted key takes the place of a successor that is lost.
@@ -180,6 +183,13 @@ export async function withNamesakeJudged(
   const found = salt && (await identityOf({ bound: holder, key }, salt).catch(itemFailure));
   if (typeof found !== 'string' && found !== null) draft.successor = found;
   return [{ ...finding, reason }];
+}
+
+async function weaknessOfAdopted(old: KeyRecord, holder: BoundDevice, key: KeyRef): Promise<string | null> {
+  const expected = { uses: usesToInherit(old, usesIn(old.attributes), holder), restrictions: old.restrictions };
+  const lost = lossesOf(await holder.device.read(key, { kcv: false }), expected);
+  if (lost.length === 0) return null;
+  return `its adopted successor lacks ${lost.join(', ')}, so the old key is needed until allow_lost accepts that`;
 }
 
 function refusalOf(name: string, holder: BoundDevice, findings: readonly Finding[]): Finding {

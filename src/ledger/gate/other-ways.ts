@@ -7,6 +7,7 @@ import { carriesKeys } from '../../device/abilities.ts';
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { idleUses } from '../../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
+import { UNSPENT_USES } from '../../keys/restrictions.ts';
 import type { Proof } from '../../proof/evidence.ts';
 import { hasCode, hasMaterial, materialOf, onCode, readIfThere, refOn, saltBytes } from '../../proof/material.ts';
 import type { Arrival } from '../entry.ts';
@@ -16,7 +17,7 @@ import { lostUsers } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
 import { isRotatedAway, rotationOn } from './rotated-successor.ts';
 import { type Basis, type CopyWay, hasCopy, isServiceCopy, type NoWay, noWay, type Way } from './way.ts';
-import { lacking, waivedLosses, weaknessOf } from './weakness.ts';
+import { lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -260,7 +261,8 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
       reason: `it cannot be compared, and ${run} accepted that`,
       basis: 'weak-verification',
     };
-  return noWay('not-comparable', `nothing can compare it with the key with its name on ${name}`);
+  const limit = old.record.restrictions?.['usage-limit'] === undefined ? '' : `; ${UNSPENT_USES}`;
+  return noWay('not-comparable', `nothing can compare it with the key with its name on ${name}${limit}`);
 }
 
 function basisOf(old: OldKey, { method, material }: Proof): Basis {
@@ -302,15 +304,12 @@ async function successorOn(index: DeviceIndex, search: WaySearch, known: Known):
   const weakness = weaknessOf(successor, { uses: main === undefined || isFixed ? [] : [main] }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return noWay('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
-  // The successor of a retired secret key may have inherited only the uses that were left. It could then decrypt, but
-  // no application could encrypt with it.
-  const writing = successor.class === 'secret' ? old.uses.filter((use) => use === 'encrypt' || use === 'wrap') : [];
   const users = await usersWithout(search, holder, key);
-  const uses = (isFixed ? old.uses : writing).filter((use) => !idleUses(old.record).includes(use));
-  const quorum = search.ignoresUsers ? undefined : old.record.restrictions?.quorum;
-  const expected = { uses, lostUsers: users, restrictions: quorum === undefined ? {} : { quorum } };
+  const uses = usesToInherit(old.record, old.uses, holder);
+  const expected = { uses, lostUsers: users, restrictions: search.ignoresUsers ? {} : old.record.restrictions };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
-  const lack = weaknessOf(successor, expected, allowed);
+  // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.
+  const lack = weaknessOf(successor, { uses, lostUsers: users }, allowed) ?? weaknessOf(successor, expected, allowed);
   const found = { kind: 'successor', basis: 'recorded-successor', on: index, locator: known.locator } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };

@@ -2,7 +2,10 @@
  * Says which uses and restrictions a copy or successor lacks. A loss is accepted only if people have named it. A notice
  * in a plan is not consent.
  */
+
+import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { usersIn } from '../../keys/allowed-losses.ts';
+import { idleUses } from '../../keys/idle-uses.ts';
 import type { KeyRecord, Usage } from '../../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../../keys/restrictions.ts';
 
@@ -31,6 +34,20 @@ export function lacking(lost: readonly string[]): string {
   return parts.filter(Boolean).join(', and ');
 }
 
+const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
+
+/** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
+export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
+  const ofPublicKey = old.class === 'private' && isKind(settings, 'pkcs11') ? PUBLIC_USES : [];
+  return uses.filter((use) => !idleUses(old).includes(use) && !ofPublicKey.includes(use));
+}
+
+/** Returns the names in `allow_lost` of all that the key lacks. */
+export const lossesOf = (key: KeyRecord, expected: Expected): readonly string[] => [
+  ...lackedUses(key, expected),
+  ...lackedRestrictions(key, expected),
+];
+
 function lackedUses(copy: KeyRecord, { uses, lostUsers = [] }: Expected): readonly string[] {
   return [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
 }
@@ -44,9 +61,7 @@ function lackedRestrictions(copy: KeyRecord, { restrictions = {} }: Expected): R
 
 /** Returns the names in `allowed` that the copy really lacks. */
 export function waivedLosses(copy: KeyRecord, expected: Expected, allowed: readonly string[]): readonly string[] {
-  return [...lackedUses(copy, expected), ...lackedRestrictions(copy, expected)].filter((name) =>
-    allowed.includes(name),
-  );
+  return lossesOf(copy, expected).filter((name) => allowed.includes(name));
 }
 
 /**
@@ -67,7 +82,8 @@ export function weaknessOf(copy: KeyRecord, expected: Expected, allowed: readonl
   const reason = isUnread
     ? `may lack the restriction ${names}, because a value cannot be read`
     : `lacks the restriction ${names}`;
-  // Nobody can add a quorum to an existing key.
-  const advice = dropped.includes('quorum') ? '; to accept that, add quorum to the input allow_lost' : '';
-  return { finding: 'lost-restriction', reason: reason + advice };
+  return {
+    finding: 'lost-restriction',
+    reason: `${reason}; to accept that, add ${dropped.join(',')} to the input allow_lost`,
+  };
 }

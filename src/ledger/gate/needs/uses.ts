@@ -21,7 +21,7 @@ function usesOfSubstitute(key: GoingKey): Answer {
   if (!FINDINGS[way.finding].mayGo) return open(way.finding, way.reason);
   if (way.kind === 'receipt') return met(stays.substitute(way));
   if (way.waived !== undefined && way.waived.length > 0) return met(stays.consent(way.waived));
-  if (way.kind === 'successor') return met(stays.seen(way.on.bound, 'a successor that can do its work'));
+  if (way.kind === 'successor') return met(stays.seen(way.on.bound, 'a successor with all of them'));
   return met(stays.seen(way.on.bound, way.isShared ? `a part of them; ${way.reason}` : 'a copy with all of them'));
 }
 
