@@ -34,6 +34,8 @@ export interface CurrentMigration {
   readonly from: string | null;
   /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
   readonly problem?: string;
+  /** Returns a digest of the content of the file and its lists. Absent if the file cannot be read. */
+  digest?(): string;
   readonly manifest?: ManifestRows | undefined;
   /** The manifest of the data keys (DEKs). */
   readonly deks?: ManifestRows | undefined;

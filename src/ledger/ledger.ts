@@ -66,6 +66,8 @@ export interface CheckSummary extends Dated {
   readonly open: number;
   /** Sentences about the limits of the check, and about what stays behind. */
   readonly notes: readonly string[];
+  /** See RecordHead. */
+  readonly edition?: string | undefined;
 }
 
 export class Ledger {
@@ -165,6 +167,12 @@ export class Ledger {
   /** Returns the migrations whose old device this is, or could be. */
   migrationsOf(serial: string): readonly CurrentMigration[] {
     return this.migrations.filter(({ from }) => from === null || this.hasHadName(serial, from));
+  }
+
+  /** Changes whenever people edit a migration of this device, or one of its lists. */
+  editionOf(serial: string): string {
+    const digests = this.migrationsOf(serial).map((migration) => migration.digest?.() ?? 'unreadable');
+    return [...new Set(digests)].sort().join();
   }
 
   /** True if any run or migration has a list of files. */

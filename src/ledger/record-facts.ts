@@ -72,7 +72,16 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   read.listed = { ...fact, isComplete };
   ledger.knownAt = Math.max(ledger.knownAt, at);
   if (kind === 'check' && read.isLeaving)
-    ledger.checks.set(device.serial, { ...fact, device, others, simulated, total, open, notes: notesOf(head) });
+    ledger.checks.set(device.serial, {
+      ...fact,
+      device,
+      others,
+      simulated,
+      total,
+      open,
+      notes: notesOf(head),
+      edition: head.edition,
+    });
 }
 
 /**

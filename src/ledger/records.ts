@@ -42,6 +42,8 @@ export interface RecordHead {
   readonly simulated?: readonly string[];
   /** For a check: sentences about its limits, and about what stays behind. Releases before 0.2.1 have none. */
   readonly notes?: readonly string[];
+  /** For a check: `Ledger.editionOf` at its start. Releases before 0.4.1 have none. */
+  readonly edition?: string;
 }
 
 /** Returns the sentences that belong to every statement about a check. */

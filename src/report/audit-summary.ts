@@ -5,7 +5,7 @@ import { EXPOSED, FOR_PEOPLE } from '../plan-model/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../standing/exposures.ts';
 import { overridesOf, type RunRecord } from '../standing/run-record.ts';
 import { followedPlans, isAboutWholePlan } from '../standing/signed-plans.ts';
-import type { DeviceVerdict } from '../standing/verdicts.ts';
+import { type DeviceVerdict, editedSentence } from '../standing/verdicts.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { bullets, facts } from './page.ts';
 
@@ -32,13 +32,14 @@ function headingOf({ device, state }: DeviceVerdict): string {
   }
 }
 
-function checkSentences({ device, check, laterRuns }: DeviceVerdict): readonly string[] {
+function checkSentences({ device, check, laterRuns, isEdited }: DeviceVerdict): readonly string[] {
   if (check === null) return [];
   const { at, open, total, simulated } = check;
   const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
   const sentences = [`The check of ${time(at)} found ${found} for which ${device} was needed.`];
   if (laterRuns.length > 0)
     sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);
+  if (isEdited) sentences.push(editedSentence(device));
   if (simulated.length > 0)
     sentences.push(`The check of ${device} has read simulated devices: ${simulated.join(', ')}.`);
   return sentences;

@@ -26,6 +26,7 @@ import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } 
 import { lastWorkOf, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
+import { isEditedSince } from './verdicts.ts';
 import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
 
 export const USUAL_KEY = 'operator.pem';
@@ -202,7 +203,7 @@ function retirement({ known: { ledger }, migration, settled }: Situation): NextC
 
 function lastCheck({ known: { ledger, records }, migration: { old }, settled }: Situation): NextCommand | undefined {
   const check = old && ledger.checks.get(old.device.serial);
-  if (check === undefined || records.some((record) => lastWorkOf(record) > check.at))
+  if (check === undefined || isEditedSince(check, ledger) || records.some((record) => lastWorkOf(record) > check.at))
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
     return { command: 'migrate', before: [] };

@@ -16,6 +16,7 @@ import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
 import { endOfWaitingTime, stepsInForce } from './retirement.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
+import { editedSentence, isEditedSince } from './verdicts.ts';
 
 /** The words for people and the colour of the bar, for each place. */
 export const PLACES: Readonly<Record<Place, { readonly name: string; readonly style: string }>> = {
@@ -192,6 +193,7 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
       const open = `${count(check.open)} of ${keys(check.total, 'object')}`;
       return [
         `The check of ${time(check.at)} found ${check.open === 0 ? 'no object' : open} for which ${device.name} was needed.`,
+        ...(isEditedSince(check, ledger) ? [editedSentence(device.name)] : []),
         ...check.notes,
         only,
       ];

@@ -1,5 +1,5 @@
 /** Says for each old device what its last recorded check has found, and whether that result still counts. */
-import type { CheckSummary } from '../ledger/ledger.ts';
+import type { CheckSummary, Ledger } from '../ledger/ledger.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { lastWorkOf, type RunRecord } from './run-record.ts';
 
@@ -14,7 +14,15 @@ export interface DeviceVerdict {
   readonly check: CheckSummary | null;
   /** The runs that have worked since the check. */
   readonly laterRuns: readonly string[];
+  /** True if the migration or one of its lists has changed since the check. */
+  readonly isEdited?: boolean;
 }
+
+export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
+  edition !== undefined && edition !== ledger.editionOf(device.serial);
+
+export const editedSentence = (device: string): string =>
+  `The check of ${device} is outdated, because the migration or one of its lists has changed since.`;
 
 export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
   records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
@@ -26,17 +34,14 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
       verdicts.push({ device: device.name, state: 'unchecked', check: null, laterRuns: [] });
   for (const check of ledger.checks.values()) {
     const laterRuns = runsAfter(check, records);
-    verdicts.push({ device: check.device.name, state: stateOfCheck(check, laterRuns, unreadable), check, laterRuns });
+    const isEdited = isEditedSince(check, ledger);
+    const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, unreadable);
+    verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited });
   }
   return verdicts;
 }
 
-function stateOfCheck(
-  check: CheckSummary,
-  laterRuns: readonly string[],
-  unreadable: readonly string[],
-): DeviceVerdict['state'] {
-  if (laterRuns.length > 0) return 'outdated';
+function stateOfCheck(check: CheckSummary, unreadable: readonly string[]): DeviceVerdict['state'] {
   if (check.open > 0) return 'needed';
   if (unreadable.length > 0) return 'uncertain';
   return check.simulated.length > 0 ? 'rehearsed' : 'can-go';

@@ -78,6 +78,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
   const decisions = await Decisions.open(options.home, old, options.leave, salt);
   const check = new Check(options, salt, clock, decisions);
+  const edition = ledger.editionOf(serial);
   // A check speaks for all objects that exist now, also for those that have appeared since a survey.
   await allOf(
     [old, ...others, ...options.spares, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()),
@@ -150,7 +151,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     description.trust === 'simulated' ? [settings.name] : [],
   );
   const devices = { device: named(old), others: others.map(named), simulated };
-  const head = { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes } as const;
+  const head = { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes, edition } as const;
   return { head, objects, explained: check.explained };
 }
 

@@ -12,7 +12,7 @@ import { overviewJson } from '../../report/overview-parts.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import { overviewOf } from '../../standing/overview.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
-import { deviceVerdicts, runsAfter } from '../../standing/verdicts.ts';
+import { deviceVerdicts, editedSentence, isEditedSince, runsAfter } from '../../standing/verdicts.ts';
 import type { NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
 import { runningBuild } from './build.ts';
@@ -32,7 +32,7 @@ export function stateOf(known: KnownRuns): MigrationState {
   const warnings: string[] = [];
   const verdicts = deviceVerdicts(known);
   if (verdicts.length === 0) warnings.push('No check is recorded, so nothing here shows that a device can go.');
-  for (const { device: name, check, laterRuns: later } of verdicts) {
+  for (const { device: name, check, laterRuns: later, isEdited } of verdicts) {
     if (check === null) {
       warnings.push(`No check of ${name} is recorded, so nothing here shows that it can go.`);
       continue;
@@ -45,6 +45,7 @@ export function stateOf(known: KnownRuns): MigrationState {
     checks.push(...check.notes);
     if (simulated.length > 0)
       warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
+    if (isEdited) warnings.push(editedSentence(device.name));
     if (later.length > 0)
       warnings.push(
         `The check of ${device.name} is outdated, because these runs have worked since: ${later.join(', ')}.`,
@@ -127,6 +128,7 @@ async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncI
       ...checkJson(report),
       devices: [head.device, ...head.others],
       laterRuns: runsAfter(check, records),
+      editedSince: isEditedSince(check, ledger),
       items: report.groups.flatMap((group) => group.rows),
     });
   }

@@ -18,7 +18,7 @@ import { trustFinder } from '../../ledger/trust-statements.ts';
 import { rowFinder } from '../../plan/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { openHome } from '../../storage/home.ts';
-import { readRegularFile } from '../../storage/read-file.ts';
+import { readNamedFile, readRegularFile } from '../../storage/read-file.ts';
 import { decodeText, readSource } from '../../storage/text.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { SessionOptions } from '../caller.ts';
@@ -163,14 +163,33 @@ export async function currentOf(
   watch = (path: string): string => path,
 ): Promise<CurrentMigration & { readonly choices: Choices }> {
   const { data, deks } = migration;
+  let digest: string | undefined;
   return {
     name: migration.migration,
     file: shown(migration.file),
     from: migration.from,
+    digest() {
+      digest ??= digestOf(migration);
+      return digest;
+    },
     manifest: data === undefined ? undefined : await rowsOf(watch(data)),
     deks: deks === undefined ? undefined : await rowsOf(watch(deks)),
     choices: await choicesOf(migration, given, watch),
   };
+}
+
+/** No reader of a list accepts a longer file. */
+const MAX_LIST_BYTES = 512 * 1_048_576;
+
+/** Paths and times do not count, so that a project can be moved and copied. */
+function digestOf({ file, keys, leave, data, deks }: Migration): string {
+  const manifests = [data, deks].flatMap((path) => (path === undefined ? [] : [path, `${path}.new`]));
+  const hash = createHash('sha256');
+  for (const path of [file, keys ?? [], leave ?? [], manifests].flat()) {
+    const content = orError(() => readNamedFile(path, 'The list', MAX_LIST_BYTES));
+    hash.update(content instanceof KeyferryError ? 'unreadable' : content).update('\0');
+  }
+  return hash.digest('hex');
 }
 
 async function rowsOf(manifest: string): Promise<CurrentMigration['manifest']> {
