@@ -118,7 +118,8 @@ export function subjectOf(
     typeof part === 'string' ? part : String(part.evaluate(scope)),
   );
   const working = plan.workingKeys?.sentences.map((sentence) => `-- ${sentence}`) ?? [];
-  const text = [statement?.join('').trim() ?? [], working, quotedTrust(plan)].flat().join(' ');
+  const grounds = plan.grounds?.map((sentence) => `-- ${sentence}`) ?? [];
+  const text = [statement?.join('').trim() ?? [], working, quotedTrust(plan), grounds].flat().join(' ');
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   return {

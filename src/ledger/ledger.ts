@@ -35,6 +35,7 @@ import {
 } from './entry.ts';
 import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
+import type { Grounds } from './gate/grounds.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
 import type { TrustRecord } from './trust-record.ts';
@@ -68,6 +69,7 @@ export interface CheckSummary extends Dated {
   readonly notes: readonly string[];
   /** See RecordHead. */
   readonly edition?: string | undefined;
+  readonly grounds?: Grounds | undefined;
 }
 
 export class Ledger {

@@ -81,6 +81,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
       open,
       notes: notesOf(head),
       edition: head.edition,
+      grounds: head.grounds,
     });
 }
 

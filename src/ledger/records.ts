@@ -15,6 +15,7 @@ import type { Locator } from '../keys/key-record.ts';
 import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './gate/findings.ts';
+import type { Grounds } from './gate/grounds.ts';
 
 const FORMAT = 1;
 const FOLDER = 'ledger';
@@ -44,6 +45,8 @@ export interface RecordHead {
   readonly notes?: readonly string[];
   /** For a check: `Ledger.editionOf` at its start. Releases before 0.4.1 have none. */
   readonly edition?: string;
+  /** For a check: what its cleared objects rest on. Releases before 0.4.1 have none. */
+  readonly grounds?: Grounds;
 }
 
 /** Returns the sentences that belong to every statement about a check. */

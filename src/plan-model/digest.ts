@@ -129,6 +129,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     warnings: head.warnings,
     trustStatements: head.trustStatements,
     workingKeys: head.workingKeys,
+    grounds: head.grounds,
     differences: head.differences,
     keyList: head.keyList,
     mechanisms: head.mechanisms,

@@ -218,6 +218,8 @@ export interface PlanHead {
   readonly trustStatements?: readonly string[];
   /** Set if the plan retires keys that cannot be switched off: their number, and sentences for the approvers. */
   readonly workingKeys?: { readonly count: number; readonly sentences: readonly string[] };
+  /** For a plan that destroys keys: sentences that count what the gate has relied on. Approvers sign them. */
+  readonly grounds?: readonly string[];
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
   readonly differences?: readonly CountedDifference[];
   readonly version: string;

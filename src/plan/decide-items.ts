@@ -18,6 +18,7 @@ import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, shownName } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
+import type { Answers } from '../ledger/gate/verdict.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { namedSuccessorIn } from '../plan-model/key-list.ts';
@@ -38,6 +39,8 @@ import { lengthProblem } from './wrapping-length.ts';
 
 /** An item whose action is not decided yet. */
 export interface Draft {
+  /** The answers with which the gate has just allowed the destruction of the key. */
+  answers?: Answers | undefined;
   scope: Scope;
   readonly record: KeyRecord | null;
   /** The name of the key that must become the successor; see named-successors.ts. */
@@ -482,6 +485,9 @@ async function previewStep(
       draft.scope = { ...draft.scope, steps };
     }
     applyFindings(draft, stepFindings);
+    if (draft.answers === undefined) continue;
+    if (draft.action === 'move') context.grounds?.add(draft.answers);
+    draft.answers = undefined;
   }
   await noteDifferences(step, askedDrafts, calls, context);
 }

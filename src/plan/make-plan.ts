@@ -6,6 +6,7 @@ import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
+import { GroundsCounter, groundsInWords, hasGrounds } from '../ledger/gate/grounds.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
@@ -83,6 +84,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const salt = (pin && Buffer.from(pin.head.salt, 'hex')) ?? options.salt ?? saltOf(devices) ?? randomBytes(16);
   const { ledger = new Ledger(), override, keyList, migration } = options;
   const gateWarnings = new Set<string>();
+  const counter = new GroundsCounter();
   const trials = new Trials(options.trials);
   const context = previewContext({
     trials,
@@ -98,6 +100,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     escrows: options.escrows,
     readers: options.readers,
     warnings: gateWarnings,
+    grounds: counter,
     namesDifferences: true,
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
@@ -209,6 +212,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ...(notable.length === 0 ? {} : { notable }),
     ...(trustStatements.length === 0 ? {} : { trustStatements }),
     ...(workingKeys === undefined ? {} : { workingKeys }),
+    ...(hasGrounds(counter.grounds) && { grounds: groundsInWords(counter.grounds) }),
     ...(differences.length === 0 ? {} : { differences }),
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),

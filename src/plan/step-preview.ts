@@ -8,6 +8,7 @@ import { isKeyRef, type KeyRecord } from '../keys/key-record.ts';
 import { UNSPENT_USES } from '../keys/restrictions.ts';
 import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
 import { Gate } from '../ledger/gate/gate.ts';
+import type { GroundsCounter } from '../ledger/gate/grounds.ts';
 import { judgeRetirement } from '../ledger/gate/waiting-time.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -44,6 +45,8 @@ export interface PreviewContext {
   readonly namesDifferences?: true;
   /** Gets the warnings of the gate. */
   readonly warnings?: Set<string>;
+  /** Gets the answers of the gate about each key that the plan destroys. */
+  readonly grounds?: GroundsCounter;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** The answers of devices for steps that only read. */

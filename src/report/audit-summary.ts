@@ -1,6 +1,7 @@
 /** Answers the first questions of an auditor, at the top of the page of a whole migration. */
 import { count, quantity, time } from '../encoding/quantities.ts';
 import { namesAndMore } from '../encoding/wording.ts';
+import { groundsInWords } from '../ledger/gate/grounds.ts';
 import { EXPOSED, FOR_PEOPLE } from '../plan-model/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../standing/exposures.ts';
 import { overridesOf, type RunRecord } from '../standing/run-record.ts';
@@ -32,17 +33,18 @@ function headingOf({ device, state }: DeviceVerdict): string {
   }
 }
 
-function checkSentences({ device, check, laterRuns, isEdited }: DeviceVerdict): readonly string[] {
+function checkSentences({ device, check, laterRuns, isEdited, destructions = [] }: DeviceVerdict): readonly string[] {
   if (check === null) return [];
   const { at, open, total, simulated } = check;
   const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
   const sentences = [`The check of ${time(at)} found ${found} for which ${device} was needed.`];
+  if (open === 0) sentences.push(...groundsInWords(check.grounds));
   if (laterRuns.length > 0)
     sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);
   if (isEdited) sentences.push(editedSentence(device));
   if (simulated.length > 0)
     sentences.push(`The check of ${device} has read simulated devices: ${simulated.join(', ')}.`);
-  return sentences;
+  return [...sentences, ...destructions];
 }
 
 /** Returns the sentences below the heading of a verdict, so that other parts of the page need not repeat them. */

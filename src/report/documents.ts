@@ -209,6 +209,16 @@ export interface CheckDocument {
   readonly checkedAt: string;
   /** True only if nothing needs the old device any more. */
   readonly canGo: boolean;
+  /** Only if the device can go: the counts of what that verdict rests on, and the same in words. */
+  readonly grounds?: {
+    readonly comparedKeys: number;
+    readonly uncomparedKeys: number;
+    readonly successors: number;
+    readonly confirmedFiles: number;
+    readonly unconfirmedFiles: number;
+    readonly statements: number;
+    readonly sentences: readonly string[];
+  };
   readonly sentence: string;
   readonly total: number;
   readonly open: number;

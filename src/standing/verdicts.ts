@@ -16,6 +16,8 @@ export interface DeviceVerdict {
   readonly laterRuns: readonly string[];
   /** True if the migration or one of its lists has changed since the check. */
   readonly isEdited?: boolean;
+  /** No check sees a destroyed key, so these sentences have the grounds of the runs that have destroyed keys. */
+  readonly destructions?: readonly string[];
 }
 
 export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
@@ -36,9 +38,18 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
     const laterRuns = runsAfter(check, records);
     const isEdited = isEditedSince(check, ledger);
     const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, unreadable);
-    verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited });
+    const destructions = destructionsOn(check.device.serial, ledger, records);
+    verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited, destructions });
   }
   return verdicts;
+}
+
+function destructionsOn(serial: string, ledger: Ledger, records: readonly RunRecord[]): readonly string[] {
+  const runs = new Set<string | null | undefined>();
+  for (const { locator, destroyed } of ledger.keys()) if (locator.serial === serial) runs.add(destroyed?.by.run);
+  return records.flatMap(({ run, plan: { grounds } }) =>
+    runs.has(run) && grounds !== undefined ? `Run ${run} has destroyed keys. ${grounds.join(' ')}` : [],
+  );
 }
 
 function stateOfCheck(check: CheckSummary, unreadable: readonly string[]): DeviceVerdict['state'] {

@@ -54,21 +54,22 @@ test('with the consent, each command spends no more uses than the plan says', as
   for (const command of ['migrate --dry-run', 'migrate -y', 'check', 'retire --step 1 -y']) {
     const { code, stdout } = await fixture.keyferry(...command.split(' '));
     expect(code, stdout).toBe(0);
-    if (command.startsWith('migrate')) expect(stdout).toContain('up to 10 of its uses (20 of an HMAC key)');
+    if (command.startsWith('migrate')) expect(stdout).toContain('up to 10 of its uses (40 of a key that signs)');
     const after = await spent(fixture);
     for (const [at, label] of LABELS.entries())
       expect((after[at] ?? 0) - (before[at] ?? 0), `${command}: ${label}`).toBeLessThanOrEqual(
-        label === 'mac' ? 20 : 10,
+        ['mac', 'signer'].includes(label) ? 40 : 10,
       );
     before = after;
   }
   expect(before).not.toContain(0);
 });
 
-test('a single playbook takes the consent as an input, and so does check', async () => {
+test('a single playbook takes the consent as an input', async () => {
   const fixture = await limited();
   const consent = ['-i', 'allow_lost=usage-limit'];
   await fixture.json(0, 'run', 'to-hsm', '-i', 'prefix=moved', '--yes', ...consent);
-  expect((await fixture.keyferry('check')).stdout).toMatch(/moved .*only if allow_lost names usage-limit/);
-  expect(await fixture.json(5, 'check', ...consent)).toMatchObject({ counts: { same: 1 } });
+  const before = await spent(fixture);
+  expect(await fixture.json(5, 'check')).toMatchObject({ counts: { same: 1 } });
+  expect(await spent(fixture)).toEqual(before);
 });

@@ -1,5 +1,5 @@
 /** A verdict says what it rests on, and counts only for the migration and the keys that it was about. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
@@ -70,4 +70,31 @@ test.each(['data', 'deks'])('the overview reports a broken manifest under %s', a
   fixture.write('files.csv', 'path,key,algorithm\na,old,aes-kw,one,too,many\n');
   fixture.describe(`${field}: files.csv`);
   expect((await fixture.keyferry('overview')).stdout).toContain('Keep every old key: the manifest has a mistake');
+});
+
+test('the screens, the signed text and the evidence count the same grounds', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('moved', 2);
+  await fixture.fill('replaced', 1, { isExportable: false });
+  expect((await fixture.migrate(4)).check).not.toHaveProperty('grounds');
+  fixture.describe(`inputs: { ${ELSEWHERE} }`);
+  const line = 'This rests on 2 compared keys, 1 successor and 1 statement. keyferry has tried no application.';
+  for (const command of [['migrate', '--yes'], ['check']])
+    expect((await fixture.keyferry(...command)).stdout).toContain(`needs it.\n${line}\n`);
+  expect(await fixture.json(0, 'check')).toMatchObject({ grounds: { comparedKeys: 2, successors: 1, statements: 1 } });
+  const page = async (folder: string): Promise<string> => {
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', folder);
+    return readFileSync(join(fixture.dir, folder, 'report.html'), 'utf8');
+  };
+  expect(await page('before')).toContain(line);
+
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.json(0, 'approval-request', '--out', 'texts');
+  const [name = ''] = readdirSync(join(fixture.dir, 'texts'));
+  expect(readFileSync(join(fixture.dir, 'texts', name), 'utf8')).toContain(line);
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  await fixture.migrate(0);
+  expect(await page('after')).toContain(line);
 });

@@ -2,6 +2,7 @@
 
 import { count } from '../../encoding/quantities.ts';
 import { FINDINGS, type Finding } from '../../ledger/gate/findings.ts';
+import { groundsInWords } from '../../ledger/gate/grounds.ts';
 import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -47,6 +48,7 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   const { head, canGo, sentence, groups, problems } = report;
   const { rows, unusedRows, items } = listed;
   await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
+  for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(line);
   const { simulated = [] } = head;
   if (simulated.length > 0)
     await screen.result(

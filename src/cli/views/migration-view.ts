@@ -221,6 +221,7 @@ export async function showMigrationResult(
     ...publicKeyLines(publicKeyFiles),
     ...(result.advice ?? []).map(escapeControls),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
+    ...(check?.grounds?.sentences ?? []),
     ...noteLines(check?.notes ?? [], styles),
     ...blockLines(result, styles),
     ...(isPlanShown ? [] : appearedLines(result, styles)),

@@ -36,7 +36,7 @@ export const allowing = (names: readonly string[], allowed = ''): string =>
 
 /** test/cli/usage-limits.long.test.ts counts these uses. */
 const spentUses = (lost: Restrictions): string =>
-  `its usage limit is ${lost['usage-limit']}, and once that loss is accepted, each command spends up to 10 of its uses (20 of an HMAC key), and more for listed files`;
+  `its usage limit is ${lost['usage-limit']}, and once that loss is accepted, each command spends up to 10 of its uses (40 of a key that signs), and more for listed files`;
 
 /** `lost`: the restrictions of the source key that the device cannot give to the new key. */
 export function lossFindings(lost: Restrictions, device: string, allowed: string | undefined): readonly Finding[] {

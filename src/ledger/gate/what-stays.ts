@@ -20,8 +20,11 @@ class Proof {
   readonly #kind: ProofKind;
   /** A sentence about the object. For a statement, this is the text of the person. */
   readonly text: string;
+  /** Only for listed files: maps each path to whether a digest or tag has confirmed its content. */
+  readonly files: ReadonlyMap<string, boolean> | undefined;
 
-  constructor(kind: ProofKind, text: string) {
+  constructor(kind: ProofKind, text: string, files?: Proof['files']) {
+    this.files = files;
     this.#kind = kind;
     this.text = text;
   }

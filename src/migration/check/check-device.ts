@@ -23,6 +23,7 @@ import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { FINDINGS } from '../../ledger/gate/findings.ts';
 import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
+import { GroundsCounter } from '../../ledger/gate/grounds.ts';
 import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
 import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
@@ -151,7 +152,18 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     description.trust === 'simulated' ? [settings.name] : [],
   );
   const devices = { device: named(old), others: others.map(named), simulated };
-  const head = { kind: 'check', at, ...devices, salt, isComplete, total: objects.length, notes, edition } as const;
+  const { grounds } = check.counter;
+  const head = {
+    kind: 'check',
+    at,
+    ...devices,
+    salt,
+    isComplete,
+    total: objects.length,
+    notes,
+    edition,
+    grounds,
+  } as const;
   return { head, objects, explained: check.explained };
 }
 
@@ -233,6 +245,7 @@ const contentOf = ({ kind, id, label, digest }: OtherObject): string =>
   isPublicObject({ kind }) ? `${kind}/${digest}` : `${kind}/${id}/${label}/${digest}`;
 
 class Check {
+  readonly counter = new GroundsCounter();
   /** The names of the replaced signing keys that need no statement, because their verifiers trust a CA. */
   readonly recertified: string[] = [];
   /** The keys and other objects to explain. */
@@ -346,6 +359,7 @@ class Check {
     if (answers.applications?.state === 'open' && finding === 'in-use')
       return { ...result, needsNewStatement: answers.applications.needsNewStatement };
     if (isBlocked) return file === undefined ? result : { ...result, file };
+    this.counter.add(answers);
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));
     return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
@@ -375,7 +389,9 @@ class Check {
   async #decided(result: CheckResult, subject: Subject): Promise<CheckResult> {
     const decision = await withRetry(this.#clock, () => this.#decisions.about(subject));
     if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
-    if (decision !== 'changed') return { ...result, decision };
-    return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
+    if (decision === 'changed')
+      return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
+    this.counter.addDecision(decision);
+    return { ...result, decision };
   }
 }

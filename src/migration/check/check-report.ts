@@ -7,6 +7,7 @@ import { labelText, shownLabel, shownName } from '../../keys/key-record.ts';
 import { shownObject } from '../../keys/other-object.ts';
 import type { Decision } from '../../ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../ledger/gate/findings.ts';
+import { groundsInWords } from '../../ledger/gate/grounds.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../../ledger/records.ts';
 import { groupBy } from '../../lists-by-key.ts';
@@ -173,6 +174,7 @@ export const checkJson = ({
   simulated: head.simulated ?? [],
   checkedAt: new Date(head.at).toISOString(),
   ...{ canGo, sentence, total: head.total, open, problems, complete: isComplete, notes },
+  ...(canGo && head.grounds && { grounds: { ...head.grounds, sentences: groundsInWords(head.grounds) } }),
   ...(lostUses === undefined ? {} : { lostUses }),
   counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
 });

@@ -4,6 +4,7 @@
  */
 import { count, keys, time } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { groundsInWords } from '../../ledger/gate/grounds.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
 import { type AllRuns, allRunsCsv } from '../../report/all-runs.ts';
 import { allRunsPage } from '../../report/all-runs-page.ts';
@@ -42,6 +43,7 @@ export function stateOf(known: KnownRuns): MigrationState {
     (open === 0 ? checks : warnings).push(
       `The check of ${time(at)} found ${found} for which ${device.name} was needed.`,
     );
+    if (open === 0) checks.push(...groundsInWords(check.grounds));
     checks.push(...check.notes);
     if (simulated.length > 0)
       warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
