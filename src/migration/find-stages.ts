@@ -213,6 +213,9 @@ async function keyStages(
       playbook,
       keyList,
       ...(note !== undefined && { note }),
+      // The survey gives this stage an extractable key only if no device takes its type.
+      ...(name === 'replace' &&
+        records.some(({ attributes }) => attributes.extractable === true) && { input: { also_extractable: 'true' } }),
       ...(name === 'replace-pairs' && { input: { folder: migration.requests } }),
     });
   }

@@ -2,7 +2,7 @@
  * Finds the keys of a device that may be the copy of a key, by name or by material. Each list is read once, when it is
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
-import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { type BoundDevice, isKind, notYet, type OtherObject } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import type { FingerprintMethod } from '../../keys/fingerprint.ts';
@@ -10,7 +10,7 @@ import { formsOfKey, type Versioned } from '../../keys/key-name.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
-import { type Material, onCode, refOn, saltBytes } from '../../proof/material.ts';
+import { hasCode, type Material, onCode, refOn, saltBytes } from '../../proof/material.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
 
@@ -123,12 +123,12 @@ export class DeviceIndex {
   }
 
   async hasCertificate({ digest }: OtherObject): Promise<boolean> {
-    return digest !== null && (await this.#certificates()).digests.has(digest);
+    return digest !== null && (await this.#storedCertificates()).digests.has(digest);
   }
 
   /** Returns the certificates that have the public key of this private key. */
   async certificatesWithKeyOf(key: Locator): Promise<readonly OtherObject[]> {
-    const { byPublicKey } = await this.#certificates();
+    const { byPublicKey } = await this.#storedCertificates();
     if (byPublicKey.size === 0) return [];
     return byPublicKey.get(spkiSha256(await this.bound.device.publicKey(refOn(this.bound, key)))) ?? [];
   }
@@ -153,6 +153,24 @@ export class DeviceIndex {
       for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
         keys.push(...batch.map(({ locator }) => compactLocator(locator)));
       return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
+    });
+  }
+
+  /**
+   * For the device of a copy or successor. If it stores no certificates, it may also refuse to search for them. Nothing
+   * counts as present there then. An old device must answer the search, because it would be cleared without.
+   */
+  #storedCertificates(): Promise<Certificates> {
+    return this.#once('stored certificates', async () => {
+      const { device, settings } = this.bound;
+      try {
+        return await this.#certificates();
+      } catch (error) {
+        if (!hasCode(error, 'device-refused') || !isKind(settings, 'key-generator')) throw error;
+        const [findings = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
+        if (!findings.some(({ cause }) => cause === 'lost-certificates')) throw error;
+        return { byOwner: new Map(), digests: new Set(), byPublicKey: new Map() };
+      }
     });
   }
 

@@ -7,6 +7,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../device/adapter.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../keys/key-record.ts';
+import { isOfRefusedType } from '../../keys/refused-types.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { STAGES } from '../../playbook/migration-file.ts';
@@ -85,6 +86,7 @@ export function replacingStage({
   attributes,
   exportable,
   isLogin,
+  reason,
   versions,
   versionOf,
 }: KeyRecord): 'replace' | 'replace-pairs' | undefined {
@@ -92,7 +94,8 @@ export function replacingStage({
   // A device can forbid the export of private keys that are marked as extractable.
   // A hidden version moves once it is shown.
   const isHeldByDevice = keyClass === 'private' && versions === undefined && versionOf === undefined;
-  if (exportable || isLogin || (extractable === true && !isHeldByDevice)) return undefined;
+  const isHeldByType = keyClass === 'secret' && decrypt === true && isOfRefusedType(reason);
+  if (exportable || isLogin || (extractable === true && !isHeldByDevice && !isHeldByType)) return undefined;
   if (keyClass === 'secret') return 'replace';
   return keyClass === 'private' && (sign || decrypt || unwrap || derive) ? 'replace-pairs' : undefined;
 }

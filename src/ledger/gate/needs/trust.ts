@@ -86,8 +86,8 @@ async function issuedCertificate(key: GoingKey): Promise<Proof | undefined> {
     if (issued === undefined || words === undefined) return undefined;
     proof ??= proofOf(key, on, issued, 'a certificate that a CA has issued for its successor');
     // Applications find a stored self-signed certificate, and not the file.
-    const stored = issued.isStored ? [] : await on.rolesOf(locator);
-    if (stored.some((role) => role?.isSelfSigned !== false)) return undefined;
+    const stored = issued.isStored ? [] : await on.certificatesWithKeyOf(locator);
+    if (stored.some(({ role }) => role?.isSelfSigned !== false)) return undefined;
   }
   return proof;
 }
