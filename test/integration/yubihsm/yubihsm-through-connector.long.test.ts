@@ -3,7 +3,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { CAPABILITY_NAMES } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { serveConnector } from '../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { MigrationFixture, simulated } from '../../support/migration/migration-fixture.ts';
+import { aFolder } from '../../support/journal/journal-folder.ts';
+import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
+import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { atDay } from '../../support/playbooks/playbook-fixture.ts';
 import { setAudit, WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { DeviceClient, loginAs } from '../../support/yubihsm/yubihsm-device-client.ts';
 
@@ -16,7 +19,10 @@ async function served(login = '0001') {
   });
   const settings = `url: "${server.url}", authentication-key: "${login}", password: { env: PASSWORD }`;
   const source = `  source: { adapter: yubihsm, driver: connector, ${settings} }\n`;
-  const fixture = new MigrationFixture(source + simulated('target', 'pkcs11'), { PASSWORD: 'password' });
+  // A simulated target would not count, because a device behind a connector is not simulated for keyferry.
+  const { module, conf, pin } = makeSoftHsmToken({ dir: await aFolder(), label: 'target' });
+  const target = `  target: { adapter: pkcs11, driver: pkcs11, module: ${module}, token: target, pin: { env: PIN } }\n`;
+  const fixture = new MigrationFixture(source + target, { PASSWORD: 'password', PIN: pin, SOFTHSM2_CONF: conf });
   return { fixture, connect: () => DeviceClient.open(device) };
 }
 
@@ -42,9 +48,11 @@ test('step 3 destroys 24 untouched keys in one run', async () => {
   fixture.describe(WITHOUT_SWITCH_OFF);
   await fixture.migrate(0, '--cut-over');
   await fixture.retire(0, 2);
-  await fixture.retire(4, 3, '--skip-wait');
-  await fixture.sign();
-  expect((await fixture.retire(0, 3, '--skip-wait')).runs).toMatchObject([{ state: 'done', summary: { failed: 0 } }]);
+  await atDay(40, async () => {
+    await fixture.retire(4, 3);
+    await fixture.sign();
+    expect((await fixture.retire(0, 3)).runs).toMatchObject([{ state: 'done', summary: { failed: 0 } }]);
+  });
   // Each object takes four bytes in the list, and only the authentication key is left.
   expect(await (await connect()).call('list-objects')).toHaveLength(4);
 });
