@@ -6,7 +6,7 @@ import { boolAttribute } from '../../module/attribute-codec.ts';
 import { CKA, ckrName } from '../../module/constants.ts';
 import { CryptokiError } from '../../module/cryptoki.ts';
 import { answerOrRefusal, attempt, discard } from '../../module/optional-calls.ts';
-import { temporaryKey } from '../../probes/restriction-probe.ts';
+import { temporaryKey } from '../../probes/session-objects.ts';
 import type { Token } from '../../token.ts';
 import { Answers } from '../../token-cache.ts';
 
