@@ -107,6 +107,11 @@ export class ListedFiles {
     return lists.flatMap(({ rows }) => [...rows.values()].flat());
   }
 
+  /** The paths of the manifests that runs have read. */
+  get manifests(): readonly string[] {
+    return [...this.#lists.values()].flatMap(({ manifest }) => manifest ?? []);
+  }
+
   hasRead(manifest: string): boolean {
     return [...this.#lists.values()].some((list) => list.manifest === manifest);
   }

@@ -3,10 +3,13 @@
  * the plan is for one of them.
  */
 
+import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quantity } from '../encoding/quantities.ts';
-import { type KeyRecord, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
+import { isRsaCipher } from '../ledger/gate/needs/unlisted-data.ts';
+import { RSA_PADDINGS } from '../ledger/gate/samples.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-objects.ts';
@@ -41,6 +44,8 @@ export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Conte
 function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: Context): Iterable<OpenObject> {
   for (const object of recordedObjects(ledger, placesIn(ledger), migration)) if (object.hasArrived) yield object;
   const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (kind === 'end-entity' ? [] : key)));
+  const losesPadding =
+    migration.choices.escrow === undefined && survey.targets.every((to) => lacksPadding(survey.source, to));
   for (const surveyed of survey.keys) {
     const { record } = surveyed;
     const fate = fateOf(surveyed);
@@ -52,7 +57,20 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
       isReplaced: fate === 'successor',
       isCertified: record.class === 'private' && (survey.certificates.get(record.id) ?? []).length > 0,
       isTrustAnchor: anchors.has(record),
+      lacksPadding: losesPadding && isRsaCipher(record.type, usesIn(record.attributes)),
     };
     yield { name, label: shownName(record), hasArrived: false, objection: ONLY_HERE, key };
   }
+}
+
+/** This is only a forecast from the lists of the devices. The gate tries each padding. */
+function lacksPadding(from: BoundDevice, to: BoundDevice): boolean {
+  if (!isKind(to.settings, 'pkcs11')) return ![from.description.adapter, 'yubihsm'].includes(to.description.adapter);
+  return listedPaddings(from).some((padding) => !listedPaddings(to).includes(padding));
+}
+
+function listedPaddings({ settings, description: { adapter, capabilities } }: BoundDevice): readonly string[] {
+  if (!isKind(settings, 'pkcs11')) return RSA_PADDINGS;
+  const isFipsCluster = adapter === 'cloudhsm' && capabilities.onlyDecryptsTripleDes === true;
+  return RSA_PADDINGS.filter((name) => (name === 'rsa-pkcs1' ? !isFipsCluster : capabilities.unwrap.includes(name)));
 }

@@ -160,7 +160,9 @@ async function checkOpenObjects({ caller, migration, options }: OpenMigration): 
   const { objects, report } = await checkOldDevice(caller, { old: migration.from, others: [migration.to] }, options);
   // No stage can help a key that an application still uses. It is a task of the retirement.
   const open = objects.filter(({ result }) => !isCleared(result) && result.finding !== 'in-use');
-  return { report: checkJson(report), objects: open };
+  // The unconverted files of other waves hold up only the destruction.
+  const own = options.wave === undefined ? open : open.filter(({ result }) => result.finding !== 'untried-data');
+  return { report: checkJson(report), objects: own };
 }
 
 function endingOf({ work, options, saved, runs }: Command, parts: Parts, tasks: readonly Task[] = []): Ending {

@@ -187,7 +187,10 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const migration = await followedBy(work, ledger);
   const { own, listed } = await ownKeys(work, objects, { serial, ledger });
   // Step 2 starts the waiting time again for a key that an application has used.
-  const isReady = ({ result }: CheckedKey): boolean => FINDINGS[result.finding].mayGo || result.finding === 'in-use';
+  const isReady = ({ result }: CheckedKey): boolean =>
+    FINDINGS[result.finding].mayGo ||
+    result.finding === 'in-use' ||
+    (result.finding === 'untried-data' && options.step !== 3);
   const needed = own.filter((object) => !isReady(object));
   const ready = own.filter(isReady).map(({ key }) => key);
   const keys = new ReadyKeys(ready, { ledger, migration });

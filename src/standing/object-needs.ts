@@ -70,6 +70,7 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
   const { choices } = context.migration;
   const isTried = context.attempt !== undefined;
   if (objection.finding === 'unread-data') return taskOfFiles(files, context);
+  if (objection.finding === 'untried-data' && context.attempt?.lacksOption) return null;
   const { wait } = FINDINGS[objection.finding];
   switch (wait) {
     case 'rollover':
@@ -187,8 +188,8 @@ function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, co
   if (!key.isReplaced) {
     // An exportable copy on the escrow device can read the old data too.
     const lacksReader = readsOnlyOwnFormat(from, to) && choices.escrow === undefined;
-    if (lacksReader && isAesCipher(view.locator.type, view.uses) && ledger.statementOf(view) === null)
-      yield later('format');
+    const needsStatement = key.lacksPadding || (lacksReader && isAesCipher(view.locator.type, view.uses));
+    if (needsStatement && ledger.statementOf(view) === null) yield later('format');
     return;
   }
   if (name.class === 'private' && key.isCertified === true && !hasArrived) yield later('certificates');

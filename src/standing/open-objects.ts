@@ -24,6 +24,8 @@ export interface OpenKey {
   readonly isCertified: boolean | undefined;
   /** True if the key has a CA certificate or a self-signed one. */
   readonly isTrustAnchor: boolean;
+  /** True if the copy of this RSA key will probably lack a padding. Only a survey foresees that. */
+  readonly lacksPadding?: boolean;
 }
 
 export interface OpenObject extends TaskObject {

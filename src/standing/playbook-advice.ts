@@ -99,7 +99,7 @@ function openTrust(group: Group): Concern {
 
 function otherFormat(group: Group): Concern {
   const { route, keys: all } = group;
-  const rest = `${form(all, 'is', 'are')} in a key service that cannot decrypt what ${route.source.name} has encrypted. When no such data is left, say so with the input elsewhere.`;
+  const rest = `${form(all, 'is', 'are')} on a device that cannot decrypt all that ${route.source.name} can. When no such data is left, say so with the input elsewhere.`;
   return about(group, rest, null, 'never');
 }
 

@@ -137,7 +137,7 @@ function otherFormat(task: Task, migration: FollowedMigration): string {
   const ways = task.isDue
     ? waysForData(migration)
     : 'A copy on an escrow device can. Without one, say in the input elsewhere that no such data exists.';
-  return `Data may still need ${keys}, because ${to.name} cannot decrypt what ${from.name} has encrypted. ${ways}`;
+  return `Data may still need ${keys}, because ${to.name} cannot decrypt all that ${from.name} can. ${ways}`;
 }
 
 function waysForData(migration: FollowedMigration): string {

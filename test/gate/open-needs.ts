@@ -1,6 +1,6 @@
 /** Situations in which one need is open, each with the kinds of questions that must refuse or warn because of it. */
 
-import { mkdirSync } from 'node:fs';
+import { appendFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { NeedName } from '../../src/ledger/gate/needs.ts';
@@ -64,6 +64,11 @@ async function movableKeyWithFile(): Promise<MigrationFixture> {
   fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
   fixture.describe(LISTED);
   return fixture;
+}
+
+async function listFileOfOtherKey(fixture: MigrationFixture): Promise<void> {
+  await fixture.fill('other-', 1);
+  appendFileSync(join(fixture.dir, MANIFEST), encryptFile(fixture, 'c.bin', 'other-0001'));
 }
 
 async function pairOfBackup(): Promise<MigrationFixture> {
@@ -211,6 +216,15 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     spoil: (fixture) => deleteFromHsm(stateOf(fixture, 'source'), OLD_KEY),
     says: /nobody could read the old file/,
     blocks: ['file-rollback'],
+  },
+  {
+    need: 'untried-files',
+    name: 'the file of another key is not converted',
+    prepare: converted,
+    spoil: listFileOfOtherKey,
+    arrival: 'successor',
+    says: /c\.bin may need it/,
+    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
   },
   {
     need: 'unlisted-data',

@@ -19,6 +19,8 @@ import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
 import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
+import { formOf } from './file-form.ts';
+import { changedOriginal } from './later-migration.ts';
 import { readManifest } from './manifest.ts';
 import { hasRow } from './manifest-index.ts';
 import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
@@ -48,9 +50,11 @@ export const files: FilesAdapter = {
   manifestFiles,
   readManifest,
   hasRow,
+  formOf,
   readRecord,
   stateOf,
   isOriginalInPlace,
+  changedOriginal,
   isResultKey,
   serialsToProve,
   whyUnreadable,

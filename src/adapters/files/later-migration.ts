@@ -9,13 +9,15 @@ import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import { hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import type { KeyRef, Locator } from '../../keys/key-record.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { syncToDisk } from '../../storage/write-file.ts';
 import {
+  isFile,
   isRewritten,
   oldFilePath,
   originalPath,
+  readRecord,
   recordPath,
   recordText,
   stateOf,
@@ -74,4 +76,19 @@ export async function bringBack(path: string, record: ReencryptionRecord): Promi
   const kept = await keptPaths(path, record);
   if (await exists(kept.original)) await rename(kept.original, originalPath(path));
   await rm(kept.record, { force: true });
+}
+
+/**
+ * A program that has a file open during the cut-over goes on writing into the old version, with the old key. Returns
+ * the path of such a version, also if a later migration has given it a number.
+ */
+export async function changedOriginal(path: string, key: Locator): Promise<string | null> {
+  for (let number = 0; ; number += 1) {
+    const suffix = number === 0 ? '' : `.${number}`;
+    const [original, record] = [originalPath(path) + suffix, readRecord(path, recordPath(path) + suffix)];
+    const isThere = await exists(original);
+    if (record === null && !isThere) return null;
+    const isOfKey = record?.original.key.serial === key.serial && !hasRecordedName(record.result, key);
+    if (isThere && isOfKey && !(await isFile(original, record.original))) return original;
+  }
 }

@@ -31,8 +31,7 @@ export const playbookFor = ({ isDataKey }: ReencryptionRecord): string =>
   isDataKey === true ? 'rewrap-data-keys' : 'reencrypt-data';
 
 /** Returns null if there is no record. Throws `file-unreadable` if the record is unreadable, damaged or too new. */
-export function readRecord(path: string): ReencryptionRecord | null {
-  const file = recordPath(path);
+export function readRecord(path: string, file = recordPath(path)): ReencryptionRecord | null {
   try {
     if (statSync(file, { throwIfNoEntry: false }) === undefined) return null;
     const record = JSON.parse(readRegularFile(file).toString('utf8')) as ReencryptionRecord;

@@ -16,10 +16,14 @@ export interface FilesAdapter {
   manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]>;
   readManifest(path: string): { readonly rows: readonly ManifestRow[] };
   hasRow(path: string, manifest: string): boolean;
+  /** Says how the file is encrypted, according to its own structure and to its row. Decrypts nothing. */
+  formOf(file: DescribedFile, key?: Locator): Promise<FileForm>;
 
   readRecord(path: string): ReencryptionRecord | null;
   stateOf(path: string): Promise<ReencryptionState>;
   isOriginalInPlace(path: string, record: ReencryptionRecord): Promise<boolean>;
+  /** Returns the path of an old version under this key that has been written since its cut-over, or null. */
+  changedOriginal(path: string, key: Locator): Promise<string | null>;
   /** True if this key has encrypted the result. The name of the key counts unless its material is seen to differ. */
   isResultKey(path: string, record: ReencryptionRecord, key: Locator, devices: OpenDevices): Promise<boolean>;
 
@@ -34,6 +38,24 @@ export interface FilesAdapter {
   /** Returns null unless the manifest now says something else about the file than when its result was made. */
   whyListedOtherwise(path: string, question: RowQuestion): Promise<string | null>;
   verifyResult(devices: OpenDevices, path: string, manifest: string | null): Promise<FileVerification>;
+}
+
+export interface DescribedFile {
+  readonly path: string;
+  readonly manifest: string | null;
+  /** Empty if the row names none. */
+  readonly algorithm: string;
+}
+
+export interface FileForm {
+  /** A CMS message has one algorithm for each recipient that the key can be. Empty: keyferry knows none. */
+  readonly algorithms: readonly string[];
+  /** The size in bytes, or 0 if the file is missing. */
+  readonly size: number;
+  /** True if the file can hold a wrapped key. */
+  readonly mayBeDataKey: boolean;
+  /** The length of the IV of AES-GCM. */
+  readonly ivBytes?: number | undefined;
 }
 
 export interface RowQuestion {

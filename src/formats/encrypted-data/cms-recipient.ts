@@ -20,6 +20,8 @@ export interface CmsRecipient {
   readonly keyId: Uint8Array | null;
   /** The length of the data key, or 0 if the algorithm of the content is not known. */
   readonly dataKeyBits: number;
+  /** True if the message also has a recipient whose algorithm keyferry does not know. */
+  readonly hasUnknownPeer: boolean;
   /** All elements around the encrypted key, from the outside to the inside. The last one is the key itself. */
   readonly path: readonly Element[];
   /** For AES key wrap: the place of the byte that tells the length of the wrapping key. */
@@ -117,10 +119,9 @@ export function cmsRecipients(head: Uint8Array): readonly CmsRecipient[] | strin
     if (recipients.tag === CONTEXT) recipients = elementAt(head, endOf(recipients), SET);
     const around = [message, wrapper, enveloped, recipients];
     const dataKeyBits = contentKeyBits(head, endOf(recipients));
-    return childrenOf(head, recipients).flatMap((recipient) => {
-      const found = recipientIn(head, recipient, around);
-      return found === null ? [] : [{ ...found, dataKeyBits }];
-    });
+    const all = childrenOf(head, recipients).map((recipient) => recipientIn(head, recipient, around));
+    const hasUnknownPeer = all.includes(null);
+    return all.flatMap((found) => (found === null ? [] : [{ ...found, dataKeyBits, hasUnknownPeer }]));
   } catch (error) {
     if (error instanceof Malformed) return error.message;
     if (error instanceof RangeError) return ENDS_EARLY;
@@ -149,7 +150,7 @@ function recipientIn(
   head: Uint8Array,
   recipient: Element,
   around: readonly Element[],
-): Omit<CmsRecipient, 'dataKeyBits'> | null {
+): Omit<CmsRecipient, 'dataKeyBits' | 'hasUnknownPeer'> | null {
   // SEQUENCE is KeyTransRecipientInfo, [2] is KEKRecipientInfo. Both are: version, name of the key, algorithm,
   // encrypted key.
   const isKek = recipient.tag === CONTEXT + 2;

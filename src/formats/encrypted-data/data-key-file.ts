@@ -12,7 +12,7 @@ import type { DataKeyAlgorithmName } from './data-key.ts';
 export const HEAD_BYTES = 256 * 1024;
 
 /** No encrypted key is longer: RSA-16384 gives 2 KiB, which are 4 KiB in hex. */
-const MAX_KEY_BYTES = 5 * 1024;
+export const MAX_KEY_BYTES = 5 * 1024;
 
 export interface DataKeyFile {
   /** Null: the file does not say how its data key is encrypted. */

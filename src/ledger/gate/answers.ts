@@ -13,6 +13,7 @@ export const CAUSES = {
   'no-certificate': 'its device has no certificate for it',
   'certificates-stay': 'its certificates stay on the old device',
   'no-listed-file': 'no list names a file that is encrypted with it',
+  'no-unconverted-file': 'no list names an unconverted file that it could decrypt',
   'no-result': 'it has no re-encrypted version',
   'no-escrow': 'no migration names an escrow device for it',
   'no-import': 'neither the ledger nor an open key service shows an import of it',

@@ -194,6 +194,16 @@ const TABLE = {
     advice: 'move-or-leave',
     wait: 'decision',
   },
+  'untried-data': {
+    words: 'may be the key of a listed file that is not converted yet',
+    mayGo: false,
+    refutes: false,
+    hasSuccessor: true,
+    isDecidable: false,
+    inRetire: 'skip',
+    advice: 'none',
+    wait: 'decision',
+  },
   'other-format': {
     words: 'the same key is on NEW, but data in the old format may still need the old key',
     mayGo: false,

@@ -3,18 +3,21 @@
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
-import { canReadData, type KeyRecord, type Locator, locatorName, usesIn } from '../../keys/key-record.ts';
-import { readRegularFile, statIfThere, unreadableFile } from '../../storage/read-file.ts';
+import { canReadData, type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
+import { statIfThere } from '../../storage/read-file.ts';
 import type { Ledger } from '../ledger.ts';
 import type { ListedFile } from '../listed-files.ts';
 import type { ManifestRows } from '../manifest-rows.ts';
-import { rollbacksOf } from '../way-back.ts';
+import { rollbacksOf, switchingRuns } from '../way-back.ts';
+import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
+import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { OldKey } from './old-key.ts';
 import type { Copy } from './other-ways.ts';
+import { Samples } from './samples.ts';
+import { unconvertedFiles } from './unconverted-files.ts';
 
 export interface FileScene {
   readonly ledger: Ledger;
@@ -33,6 +36,7 @@ interface FileNeed {
 /** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */
 type Reading =
   | { readonly reader: Locator }
+  | { readonly sampled: Locator }
   | { readonly cause: 'deleted' | 'under-a-namesake' }
   | { readonly reason: string };
 
@@ -51,7 +55,14 @@ class Readers {
   }
 }
 
-export type FilesAnswer = Readers | FileNeed;
+/** `read`: a key has decrypted the files. `sampled`: the device of a copy has opened a sample in their form. */
+export type FilesAnswer = Readonly<Record<'read' | 'sampled', Readers>> | FileNeed;
+
+/** The file stands for all unconverted files of its form. */
+interface Untried {
+  readonly trial: Trial;
+  readonly need: Required<FileNeed>;
+}
 
 /** A row whose key is on no device. It may be a mistyped name of any key. */
 type Stray = ListedFile & { readonly name: string };
@@ -66,10 +77,13 @@ export class ListedData {
   readonly #byRecord = new WeakMap<Ledger['migrations'], FilesByRecord>();
   /** Maps a manifest to the paths that runs have last read in it, or to null if no run has read it. */
   readonly #seenPaths = new Map<string, ReadonlySet<string> | null>();
+  readonly #addedRows: AddedRows;
+  readonly #untried = new WeakMap<Ledger['migrations'], Map<string, Promise<readonly Untried[]>>>();
 
   constructor(scene: FileScene, indexes: readonly DeviceIndex[]) {
     this.#scene = scene;
     this.#indexes = indexes;
+    this.#addedRows = new AddedRows(scene.ledger);
   }
 
   /** `copies` is null if the key has neither a copy nor a receipt. It is read only as far as the files need it. */
@@ -82,38 +96,142 @@ export class ListedData {
       if (problem !== null)
         return { reason: `the manifest may list files that need it, and has a mistake (${problem}); correct it` };
 
-    const findCopy = copies && copyFinder(copies);
-    const readers = new Readers();
+    const trials = copies && new CopyTrials(copies, Samples.of(this.#scene));
+    const [read, sampled] = [new Readers(), new Readers()];
     for (const file of await this.#filesOf(old.record)) {
-      const reading = await this.#readingOf(file, locator, findCopy);
+      const reading = await this.#readingOf(file, locator, trials);
       if ('reason' in reading) {
         const reason = `${file.path} still needs it: ${reading.reason}${otherListOf(file, manifests)}`;
         return { file: file.path, reason };
       }
-      if ('reader' in reading) readers.add(reading.reader);
+      if ('reader' in reading) read.add(reading.reader);
+      if ('sampled' in reading) sampled.add(reading.sampled);
     }
-    for (const manifest of manifests)
+    const doubt = isReading
+      ? ((await this.#strayNeed(locator, trials)) ?? (await this.#addedNeed(locator, trials)))
+      : null;
+    return doubt ?? { read, sampled };
+  }
+
+  async #strayNeed(key: Locator, trials: CopyTrials | null): Promise<FileNeed | null> {
+    for (const manifest of this.#scene.ledger.manifestsOf(key.serial))
       for (const stray of await this.#straysOf(manifest))
-        if ((await findCopy?.(stray)) === undefined)
+        if ((await trials?.find(await this.#trialOf(stray, key))) === undefined)
           return {
             reason: `${stray.path} may need it: the manifest gives this file the key ${JSON.stringify(stray.name)}, which no device has; correct that row of ${manifest.path}`,
           };
-    return readers;
+    return null;
   }
 
-  async #readingOf(file: ListedFile, key: Locator, findCopy: CopyFinder | null): Promise<Reading> {
-    const { ledger, devices } = this.#scene;
-    const copy = await findCopy?.(file);
-    if (copy !== undefined) {
-      // A copy also reads a result that a wrong row has damaged.
-      const question = { manifest: file.manifest, devices };
-      const correction = await requireFiles(ledger.files.adapter).whyListedOtherwise(file.path, question);
-      return correction === null ? { reader: copy.record.locator } : { reason: correction };
+  async #addedNeed(key: Locator, trials: CopyTrials | null): Promise<FileNeed | null> {
+    for (const manifest of this.#addedRows.of(key.serial)) {
+      const { problem } = manifest.rows;
+      if (problem !== null)
+        return { reason: `the new manifest may list files that need it, and has a mistake (${problem}); correct it` };
+      for (const file of addedUnder(manifest, key))
+        if ((await trials?.find(await this.#trialOf(file, key))) === undefined)
+          return { reason: `${file.path} may need it: ${wayForAdded(manifest)}` };
     }
+    return null;
+  }
+
+  async #readingOf(file: ListedFile, key: Locator, trials: CopyTrials | null): Promise<Reading> {
+    const { ledger, devices } = this.#scene;
+    const adapter = requireFiles(ledger.files.adapter);
+    const original = await adapter.changedOriginal(file.path, key);
+    if (original !== null) return { reason: lateWrite(file.path, original) };
     const reading = await readingWithout(file, key, this.#scene);
-    if (!('reason' in reading) || findCopy === null || ledger.isDataKey(file)) return reading;
-    const advice = `copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
-    return { reason: `no device with a copy can decrypt it with ${file.algorithm || 'its cipher'}; ${advice}` };
+    if (trials === null || 'cause' in reading) return reading;
+    // A copy also reads a result that a wrong row has damaged.
+    const correction = await adapter.whyListedOtherwise(file.path, { manifest: file.manifest, devices });
+    if (correction !== null) return { reason: correction };
+    if (!('reason' in reading)) return reading;
+
+    const { state, record } = await adapter.stateOf(file.path);
+    const trial = await this.#trialOf(
+      state === 'committed' ? { ...file, algorithm: record.result.algorithm } : file,
+      key,
+    );
+    const copy = (await trials.find(trial))?.record.locator;
+    if (copy === undefined) return record === null ? { reason: this.#whyNoSample(file, key, trial, trials) } : reading;
+    if (state !== 'committed') return { sampled: copy };
+    // The cut-over can have put the file under a key with other material.
+    for (const each of [key, copy])
+      if (await adapter.isResultKey(file.path, record, each, devices)) return { sampled: copy };
+    return reading;
+  }
+
+  #whyNoSample(file: ListedFile, key: Locator, { algorithms }: Trial, { failure }: CopyTrials): string {
+    const cipher = algorithms.join(' and ') || file.algorithm || 'its cipher';
+    const refusal = `no device with a copy can decrypt it with ${cipher}${failure === undefined ? '' : ` (${failure})`}`;
+    if (this.#scene.ledger.isDataKey(file))
+      return `it has not been re-encrypted, and ${refusal}; ${adviceFor(file, key, this.#scene)}`;
+    return `${refusal}; copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
+  }
+
+  async #trialOf(file: ListedFile, key?: Locator): Promise<Trial> {
+    const { files, migrations } = this.#scene.ledger;
+    const form = await requireFiles(files.adapter).formOf(file, key);
+    const isData = migrations.some(({ manifest }) => manifest?.path === file.manifest);
+    return { ...form, mayBeDataKey: form.mayBeDataKey && !isData, listed: file.algorithm };
+  }
+
+  /**
+   * Looks at the unconverted files that the key could decrypt, whichever key their rows name. Returns the copies that
+   * could take its place, or a file for which there is none.
+   */
+  async copiesForUnconverted(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<readonly Copy[] | FileNeed> {
+    const trials = copies && new CopyTrials(copies, Samples.of(this.#scene));
+    const found: Copy[] = [];
+    for (const { trial, need } of await this.#untriedOn(old.record.locator.serial)) {
+      const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
+      if (algorithms.length === 0 && trial.algorithms.length > 0) continue;
+      if (!trial.mayBeDataKey && !old.uses.includes('decrypt')) continue;
+      const copy = await trials?.find({ ...trial, algorithms });
+      if (copy === undefined) return need;
+      found.push(copy);
+    }
+    return found;
+  }
+
+  #untriedOn(serial: string): Promise<readonly Untried[]> {
+    const { migrations } = this.#scene.ledger;
+    const bySerial = this.#untried.get(migrations) ?? new Map<string, Promise<readonly Untried[]>>();
+    this.#untried.set(migrations, bySerial);
+    const known = bySerial.get(serial);
+    if (known !== undefined) return known;
+    const untried = this.#findUntried(serial);
+    bySerial.set(serial, untried);
+    untried.catch(() => bySerial.delete(serial));
+    return untried;
+  }
+
+  /** Returns the largest file of each form, because the others have the same answer. */
+  async #findUntried(serial: string): Promise<readonly Untried[]> {
+    const forms = new Map<string, Untried>();
+    const add = async (file: ListedFile, way: string): Promise<void> => {
+      const trial = await this.#trialOf(file);
+      const form = JSON.stringify({ ...trial, size: 0 });
+      const reason = `${file.path} may need it, because the key in its row has not decrypted that file yet: ${way}`;
+      if (trial.size > (forms.get(form)?.trial.size ?? -1))
+        forms.set(form, { trial, need: { file: file.path, reason } });
+    };
+    for await (const { file, named } of unconvertedFiles(serial, this.#scene)) {
+      if (this.#hasLeftBothLists(file)) continue;
+      const runs = switchingRuns(named?.decryption);
+      const first = runs.length === 0 ? '' : `; a conversion first needs: ${rollbacksOf(runs)}`;
+      await add(file, `check that row; ${adviceFor(file, { serial }, this.#scene)}${first}`);
+    }
+    for (const manifest of this.#addedRows.of(serial))
+      for (const [name, files] of manifest.added)
+        if (!(await this.#isOnlyNewName(name, serial)))
+          for (const file of files) await add(file, wayForAdded(manifest));
+    return [...forms.values()];
+  }
+
+  async #isOnlyNewName(name: string, oldSerial: string): Promise<boolean> {
+    const old = this.#indexes.find(({ bound }) => bound.description.serial === oldSerial);
+    return (await old?.named(formsOfName(name)))?.length === 0 && (await this.#isOnDevice(name));
   }
 
   /** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
@@ -146,7 +264,7 @@ export class ListedData {
           runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
         return { file: file.path, reason: `${file.path} is encrypted with the copy; ${undo}` };
       }
-    return readers;
+    return { read: readers, sampled: new Readers() };
   }
 
   /** Returns the files whose row or record names the key, or a key of which it is a copy. */
@@ -219,50 +337,20 @@ function otherListOf({ manifest }: ListedFile, current: readonly ManifestRows[])
   return ` (it is listed in ${manifest})`;
 }
 
-type CopyFinder = (file: ListedFile) => Promise<Copy | undefined>;
-
-/** Each further copy costs device calls, so those that are known already are tried first. */
-function copyFinder(copies: AsyncIterable<Copy>): CopyFinder {
-  const known: Copy[] = [];
-  const rest = copies[Symbol.asyncIterator]();
-  return async (file) => {
-    for (const copy of known) if (await reads(copy, file)) return copy;
-    for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
-      known.push(next.value);
-      if (await reads(next.value, file)) return next.value;
-    }
-    return undefined;
-  };
-}
-
-/** The largest part of a file that is no ciphertext: the tag of GCM. */
-const TAG_BYTES = 16;
-
-/** Algorithms of data keys about which PKCS#11 devices report nothing. Nearly every module has them. */
-const UNLISTED: readonly string[] = ['aes-ecb', 'aes-cbc-nopad', 'rsa-pkcs1'];
-
-/** A key service says `decrypt` too, but it reads only its own format, so it has no `ciphers`. */
-async function reads({ holder, record }: Copy, { path, algorithm }: ListedFile): Promise<boolean> {
-  const { ciphers, unwrap } = holder.description.capabilities;
-  if (ciphers === undefined || usesIn(record.attributes, ['decrypt', 'unwrap']).length === 0) return false;
-  // A CMS message names its algorithm itself, and so does a ciphertext of Vault.
-  if (algorithm === '') return !(await isOfVault(path));
-  const limit = Object.hasOwn(ciphers, algorithm) ? ciphers[algorithm as keyof typeof ciphers] : undefined;
-  if (limit === undefined) return unwrap.includes(algorithm) || UNLISTED.includes(algorithm);
-  return limit === null || Number((await statIfThere(path))?.size ?? 0) - TAG_BYTES <= limit;
-}
-
-async function isOfVault(path: string): Promise<boolean> {
-  if ((await statIfThere(path)) === null) return false;
-  try {
-    return readRegularFile(path, 16).toString('latin1').startsWith('vault:v');
-  } catch (cause) {
-    throw cause instanceof KeyferryError ? cause : unreadableFile(path, 'The listed file', cause);
-  }
+function lateWrite(path: string, original: string): string {
+  return (
+    `${original} has been written since the cut-over, probably by a program that had the file open; stop that program; ` +
+    `to keep what it has written, move the file and ${path}.reencrypted.json away, give ${original} the name of the file, and convert it again; ` +
+    `otherwise delete ${original}`
+  );
 }
 
 /** Says how a file gets its new key. */
-function adviceFor(file: ListedFile, key: Locator, { ledger, devices }: Pick<FileScene, 'ledger' | 'devices'>): string {
+function adviceFor(
+  file: ListedFile,
+  key: Pick<Locator, 'serial'>,
+  { ledger, devices }: Pick<FileScene, 'ledger' | 'devices'>,
+): string {
   const migrating = 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
   const others = [...devices.values()].filter(({ description }) => description.serial !== key.serial);
   const hasOnlyYubiHsms = others.length > 0 && others.every(({ settings }) => isKind(settings, 'yubihsm'));

@@ -16,6 +16,7 @@ import { readableRecords } from './needs/readable-records.ts';
 import { serviceMaterial } from './needs/service-material.ts';
 import { trust } from './needs/trust.ts';
 import { unlistedData } from './needs/unlisted-data.ts';
+import { untriedFiles } from './needs/untried-files.ts';
 import { uses } from './needs/uses.ts';
 import type { CopyKind, KeyKind, QuestionKind } from './questions.ts';
 
@@ -107,12 +108,18 @@ export const NEEDS = {
     warns: [],
     judge: ownName,
   }),
-  // This need is the last one, because `retire` takes a key that is open only here through step 2 again.
+  // These two needs come last, because `retire` takes a key that is open only here through step 2.
   applications: need({
     title: 'remaining use',
     blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
     warns: [],
     judge: applications,
+  }),
+  'untried-files': need({
+    title: 'unconverted files',
+    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: [],
+    judge: untriedFiles,
   }),
 };
 

@@ -36,6 +36,12 @@ class Proof {
 
 export type { Proof };
 
+interface FileReaders {
+  /** The number of files. */
+  readonly count: number;
+  readonly keys: readonly Locator[];
+}
+
 export class WhatStays {
   /** The devices whose keys can serve applications. */
   readonly devices: readonly DeviceIndex[];
@@ -69,14 +75,24 @@ export class WhatStays {
   }
 
   /** A reader can be on the old device, because the same files keep that key in turn. */
-  filesReadBy(count: number, readers: readonly Locator[]): Proof {
+  filesReadBy(read: FileReaders, sampled: FileReaders): Proof {
+    const its = read.count > 0 && sampled.count > 0 ? '' : 'its ';
+    const files = ({ count }: FileReaders): string => `${its}${quantity(count, 'listed file')}`;
+    const parts: string[] = [];
+    if (read.count > 0) parts.push(`${this.#namesOf(read.keys)} reads ${files(read)}`);
+    if (sampled.count > 0)
+      parts.push(`the device of ${this.#namesOf(sampled.keys)} opens a sample in the algorithm of ${files(sampled)}`);
+    return new Proof('seen', parts.join(', and '));
+  }
+
+  #namesOf(readers: readonly Locator[]): string {
     const { devices, readers: further = new Map<string, BoundDevice>() } = this.#scene.options;
     const names = readers.map((key) => {
       const holder = [...devices.values(), ...further.values()].find((each) => each.description.serial === key.serial);
       if (holder === undefined) throw new Error(`no open device has the key ${nameOf(key)}`);
       return `${nameOf(key)} on ${holder.settings.name}`;
     });
-    return new Proof('seen', `${names.join(' or ')} reads its ${quantity(count, 'listed file')}`);
+    return names.join(' or ');
   }
 
   certificateFile(path: string): Proof {

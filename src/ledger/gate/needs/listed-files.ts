@@ -36,7 +36,7 @@ async function filesOfKey(key: GoingKey): Promise<Answer> {
 }
 
 /** A plan that expects a copy relies on no other one. */
-function copiesToTry({ question, search, way }: GoingKey): AsyncIterable<Copy> {
+export function copiesToTry({ question, search, way }: GoingKey): AsyncIterable<Copy> {
   return copiesOf(question.expected === undefined ? search : { ...search, others: [] }, way);
 }
 
@@ -47,6 +47,6 @@ async function filesUnderCopy(copy: GoingCopy): Promise<Answer> {
 
 function answerOf({ stays }: Going, files: FilesAnswer, finding: Finding): Answer {
   if ('reason' in files) return { state: 'open', finding, ...files };
-  if (files.count === 0) return notConcerned('no-listed-file');
-  return met(stays.filesReadBy(files.count, files.keys));
+  const { read, sampled } = files;
+  return read.count + sampled.count === 0 ? notConcerned('no-listed-file') : met(stays.filesReadBy(read, sampled));
 }

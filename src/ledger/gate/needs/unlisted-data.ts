@@ -5,6 +5,7 @@
 
 import { carriesKeys } from '../../../device/abilities.ts';
 import type { BoundDevice } from '../../../device/adapter.ts';
+import { isKind } from '../../../device/adapter.ts';
 import { readsOnlyOwnFormat } from '../../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../../keys/key-record.ts';
 import {
@@ -17,7 +18,8 @@ import { isOff } from '../../entry.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type GoingKey, isUnseen } from '../going.ts';
 import type { OldKey } from '../old-key.ts';
-import { copiesOf, findWay } from '../other-ways.ts';
+import { type Copy, copiesOf, findWay } from '../other-ways.ts';
+import { RSA_PADDINGS, Samples } from '../samples.ts';
 import type { CopyWay, ReceiptWay } from '../way.ts';
 import type { Proof } from '../what-stays.ts';
 import { unreadableRun } from './readable-records.ts';
@@ -76,17 +78,82 @@ async function ofMovedKey(key: GoingKey, way: CopyWay | ReceiptWay): Promise<Ans
   const { scene, stays, old } = key;
   const holder = way.on.bound;
   if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
+  if (isRsaCipher(old.record.type, old.uses)) return await ofMovedRsaKey(key, way);
+  // A row under `leave` accepts that the copy lacks a use, but says nothing about the data.
+  if (
+    key.decision !== undefined &&
+    way.kind === 'copy' &&
+    way.lost?.some((use) => use === 'decrypt' || use === 'unwrap')
+  )
+    return byStatement(key, way.reason);
   if (!hasOtherFormat(old, holder)) return met(stays.substitute(way));
   if (!scene.mayUseKeys) return met(stays.leftToRun());
   const copy = await readingCopy(key);
   if (copy !== undefined) return met(copy);
+  return byStatement(key, `its copy on ${holder.settings.name} cannot decrypt what the old device has encrypted`);
+}
+
+function byStatement(key: GoingKey, lack: string): Answer {
   const statement = statementFor(key);
-  if (statement !== null) return met(stays.statement(statement));
+  if (statement !== null) return met(key.stays.statement(statement));
   return open(
     'other-format',
-    `its copy on ${holder.settings.name} cannot decrypt what the old device has encrypted; if no such data needs it, ` +
+    `${lack}; if no such data needs it, ` +
       'say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=…',
   );
+}
+
+export const isRsaCipher = (type: string, uses: readonly Usage[]): boolean =>
+  type === 'rsa' && uses.some((use) => use === 'decrypt' || use === 'unwrap');
+
+/** Anybody with the public key can have encrypted data, with any padding that the old device decrypts. */
+async function ofMovedRsaKey(key: GoingKey, way: CopyWay | ReceiptWay): Promise<Answer> {
+  const { scene, stays, old, search } = key;
+  const holder = way.on.bound;
+  // A folder has decrypted nothing, and the device behind a receipt is out of reach.
+  if (carriesKeys(old.bound.device) || way.kind === 'receipt') return met(stays.substitute(way));
+  if (!scene.mayUseKeys) return met(stays.leftToRun());
+  // Looking for a second copy on the same device would cost calls for each key, and it would have the same paddings.
+  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => bound !== holder);
+  let lack: string | undefined;
+  for await (const copy of copiesOf({ ...search, others, ignoresUsers: true }, way)) {
+    if (isSameProduct(old, copy)) return met(stays.seen(copy.holder, 'its copy, on the same kind of device'));
+    const lacking = await lackingPaddings(key, copy);
+    if (lacking === null)
+      return met(stays.seen(copy.holder, 'its copy, and opens a sample in each padding of the old device'));
+    lack ??= lacking;
+  }
+  return byStatement(
+    key,
+    `nothing shows that its copy on ${holder.settings.name} decrypts old data with ${lack ?? 'any padding'}`,
+  );
+}
+
+/** PKCS#11 is an interface to many products and modes. Each other adapter stands for one product. */
+function isSameProduct({ bound, record }: OldKey, copy: Copy): boolean {
+  if (isKind(bound.settings, 'pkcs11') || bound.description.adapter !== copy.holder.description.adapter) return false;
+  return copy.record.rights === record.rights && isRsaCipher(copy.record.type, usesIn(copy.record.attributes));
+}
+
+/** Returns null if the copy opens a sample in each padding that the old key may have had. */
+async function lackingPaddings({ scene, stays, old }: GoingKey, copy: Copy): Promise<string | null> {
+  const samples = Samples.of(scene.options);
+  // An escrow copy serves no application, but it can be copied again with the uses of the old key.
+  const isEscrow = copy.record.exportable && stays.escrows.some(({ bound }) => bound === copy.holder);
+  const tried = { ...copy, uses: isEscrow ? old.uses : usesIn(copy.record.attributes) };
+  const source = { holder: old.bound, record: old.record, uses: old.uses };
+  const lacking: string[] = [];
+  let failure: string | undefined;
+  let opensAny = false;
+  for (const padding of RSA_PADDINGS) {
+    const result = await samples.open(tried, padding);
+    opensAny ||= result.state === 'opened';
+    if (result.state === 'opened' || !(await samples.mayHavePadding(source, padding))) continue;
+    lacking.push(padding);
+    failure ??= result.failure;
+  }
+  if (lacking.length === 0) return opensAny ? null : 'any padding';
+  return failure === undefined ? lacking.join(', ') : `${lacking.join(', ')} (${failure})`;
 }
 
 const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
