@@ -8,7 +8,8 @@
 #   keyferry run playbooks/commit-data.yaml      -d playbooks/devices.pkcs11.yaml -i manifest=keys.csv      # when the applications change to the new keys
 #
 # A file holds an encrypted data key (as bytes, base64 or hex), or it is a CMS message in DER. The columns of the manifest: path, key (label or
-# id in hex), algorithm (aes-kw, aes-kwp, aes-cbc, aes-gcm …, not for CMS), iv and aad (in hex), sha256 (of the data key, optional), new-key.
+# id in hex), algorithm (aes-kw, aes-kwp, aes-cbc, aes-gcm …, not for CMS), iv and aad (in hex), sha256 (of the data key, optional), new-key,
+# new-algorithm (if the new key shall use another one), encoding (raw, hex, base64 or base64url, optional).
 #
 # Where an HSM cannot do this, for example with AES-GCM, the plan says for which files. Their data keys pass through the memory of this
 # computer, and the run needs --allow-plaintext. If the only reason is that a key may decrypt data but not unwrap keys, -i allow_unwrap=KEY
@@ -70,18 +71,30 @@ each:
     with: { name: "${{ item.new_key != '' ? item.new_key : item.key }}" }
   - id: file
     do: file.read-data-key
-    with: { path: "${{ item.path }}", key: "${{ steps.old.key }}", algorithm: "${{ item.algorithm }}", iv: "${{ item.iv }}" }
+    with:
+      path: "${{ item.path }}"
+      key: "${{ steps.old.key }}"
+      algorithm: "${{ item.algorithm }}"
+      iv: "${{ item.iv }}"
+      encoding: "${{ item.encoding }}"
+      new-algorithm: "${{ item.new_algorithm }}"
   # Both HSMs try the algorithm with a throw-away key.
   - id: opens
     do: source.check-rewrap
-    with: { key: "${{ steps.old.key }}", mechanism: "${{ steps.file.algorithm }}", direction: unwrap, allowed: "${{ inputs.allow_unwrap == item.key }}" }
+    with:
+      key: "${{ steps.old.key }}"
+      mechanism: "${{ steps.file.algorithm }}"
+      direction: unwrap
+      allowed: "${{ inputs.allow_unwrap == item.key }}"
+      digests: "${{ item.sha256 != '' }}"
   - id: inside
     do: target.check-rewrap
     with:
       key: "${{ steps.new.key }}"
-      mechanism: "${{ steps.file.algorithm }}"
+      mechanism: "${{ steps.file.new_algorithm != '' ? steps.file.new_algorithm : steps.file.algorithm }}"
       direction: wrap
-      earlier-reason: "${{ steps.opens.reason }}" # if there is one, the data key cannot stay inside either
+      # If there is an earlier reason, the data key cannot stay inside either.
+      earlier-reason: "${{ steps.opens.reason != '' ? steps.opens.reason : steps.file.obstacle }}"
       allowed: "${{ inputs.allow_wrap == (item.new_key != '' ? item.new_key : item.key) }}"
 
   # The data key stays inside the HSMs.
@@ -101,8 +114,8 @@ each:
       wrapped-key: "${{ steps.crossing.data }}"
       unwrapping-key: "${{ steps.pair.private_key }}"
       wrapping-key: "${{ steps.new.key }}"
-      mechanism: "${{ steps.file.algorithm }}"
-      iv: "${{ item.iv }}"
+      mechanism: "${{ steps.file.new_algorithm != '' ? steps.file.new_algorithm : steps.file.algorithm }}"
+      iv: "${{ steps.file.new_iv }}"
   - when: steps.inside.possible
     do: file.write-data-key
     with:
@@ -112,6 +125,9 @@ each:
       old-key: "${{ steps.old.key }}"
       new-key: "${{ steps.new.key }}"
       sha256: "${{ item.sha256 }}"
+      encoding: "${{ item.encoding }}"
+      new-algorithm: "${{ steps.file.new_algorithm }}"
+      manifest: "${{ inputs.manifest }}"
       modified: "${{ item.modified }}" # refuses a file that has changed since the plan
 
   # IN PLAINTEXT: the data key passes through the memory of this computer.
@@ -127,6 +143,9 @@ each:
       new-key: "${{ steps.new.key }}"
       aad: "${{ item.aad }}"
       sha256: "${{ item.sha256 }}"
+      encoding: "${{ item.encoding }}"
+      new-algorithm: "${{ steps.file.new_algorithm }}"
+      manifest: "${{ inputs.manifest }}"
       modified: "${{ item.modified }}"
 
 finally:

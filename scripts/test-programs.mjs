@@ -67,6 +67,12 @@ export const PROGRAMS = [
     debianPackage: 'opensc',
     why: 'it uses the keys that have come back from Vault, as an application does',
   },
+  { places: ['/usr/bin/setfacl'], debianPackage: 'acl', why: 'it sets the ACLs that a cut-over must keep' },
+  {
+    places: ['/usr/bin/setfattr'],
+    debianPackage: 'attr',
+    why: 'it sets the extended attributes that a cut-over must keep',
+  },
   {
     places: ['/usr/bin/xxd', '/usr/local/bin/xxd', '/opt/homebrew/bin/xxd'],
     debianPackage: 'xxd',

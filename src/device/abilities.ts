@@ -114,6 +114,8 @@ export interface KekFacts {
   readonly opens: readonly string[];
   /** The algorithms with which the key encrypts data keys and decrypts them again, the best one first. */
   readonly seals: readonly string[];
+  /** Further such algorithms. keyferry keeps one of them or takes it from a row, but never chooses it. */
+  readonly sealsOnRequest?: readonly string[];
   /** Set if the device has a format of its own. A ciphertext is then a whole file, and is authenticated. */
   readonly serviceFormat?: string;
   /** Says why a list above is shorter than it could be, as the end of a sentence about the key. */

@@ -16,11 +16,11 @@ export interface TextForm {
   write(bytes: Uint8Array): string;
 }
 
-/** Returns null if the text is neither hex nor base64. */
-export function textFormOf(text: string): TextForm | null {
+/** Returns null if the text is neither hex nor base64. With `only`, no other form counts. */
+export function textFormOf(text: string, only?: TextForm['name']): TextForm | null {
   const body = text.trim();
   if (body.length < LEAST_CHARACTERS) return null;
-  const digits = hexDigits(body);
+  const digits = only === undefined || only === 'hex' ? hexDigits(body) : null;
   if (digits !== null) {
     const isUpper = /[A-F]/.test(digits);
     const write = (bytes: Uint8Array): string => {
@@ -31,6 +31,7 @@ export function textFormOf(text: string): TextForm | null {
   }
   const characters = body.replaceAll(/\s*[\r\n]\s*/g, '');
   for (const name of ['base64', 'base64url'] as const) {
+    if (only !== undefined && only !== name) continue;
     const bytes = Buffer.from(characters, name);
     // Some programs write base64url with padding.
     const padding = '='.repeat((3 - (bytes.length % 3)) % 3);

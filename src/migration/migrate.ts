@@ -26,7 +26,7 @@ import type { GivenConsents } from './planned-stages.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, type MigrationResult, type Parts, planToConfirm } from './result.ts';
-import { makeFoldersOfBlocked, runStages } from './run-stages.ts';
+import { keepCertificates, makeFoldersOfBlocked, runStages } from './run-stages.ts';
 import type { SavedPlan } from './saved-plan.ts';
 import { sharingStages } from './sharing.ts';
 import type { MigrationOptions } from './stage.ts';
@@ -126,7 +126,10 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const cutOverKeys = await recordCutOver(command, draft);
   let checked = await checkOpenObjects(work);
 
-  const own = checked.objects.filter((object) => isListed(object, found.listed));
+  const ownOf = ({ objects }: OpenObjects): readonly CheckedObject[] =>
+    objects.filter((object) => isListed(object, found.listed));
+  if (await keepCertificates(work, ownOf(checked))) checked = await checkOpenObjects(work);
+  const own = ownOf(checked);
   const stages = await (saved?.sharingStages(work, own) ?? sharingStages(work, own));
   for (const stage of stages) await planned.planAgain(stage);
   const sharing = stages.filter((stage) => planned.isAllowed(stage));

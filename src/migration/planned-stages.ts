@@ -1,4 +1,6 @@
 /** Keeps the plan of each stage of one `migrate`, and decides which stages may start. */
+
+import { AWAITS_RECIPIENT } from '../device/built-in/built-ins.ts';
 import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../plan/highlights.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
@@ -104,6 +106,7 @@ export class PlannedStages {
   /** The applications change to the new keys at once, so the files of one manifest wait for those of the other. */
   async canCutOver(): Promise<boolean> {
     const stages = this.stages.filter(({ name }) => name === 'cut-over');
+    if (this.documents.some(awaitsRecipient)) return false;
     if (stages.length > 1) for (const stage of stages) await this.planAgain(stage);
     const hasBlockedFiles = this.documents.some(({ stage, summary }) => stage === 'data' && summary.block > 0);
     if (hasBlockedFiles && !canReencryptFiles(this.#work.from, this.#work.to)) return false;
@@ -128,17 +131,22 @@ export class PlannedStages {
 
   /** Marks the plan of a stage that depends on the result of an earlier one with work. */
   #withLater(stage: Stage, document: StageDocument): StageDocument {
-    const needs = NEEDS[stage.name] ?? [];
+    // No file takes its place before all have their results.
+    if (stage.name === 'cut-over' && this.documents.some(awaitsRecipient)) return { ...document, isLater: true };
+    const needs = [...(NEEDS[stage.name] ?? []), ...(awaitsRecipient(document) ? ['certificates'] : [])];
     const isWaiting = this.documents.some(
       ({ stage: name, isLater, summary }) => needs.includes(name as StageName) && (isLater || summary.move > 0),
     );
-    if (!isWaiting || isConverted(stage, document.summary)) return document;
+    if (!isWaiting || (isConverted(stage, document.summary) && !awaitsRecipient(document))) return document;
     if (canReencryptFiles(this.#work.from, this.#work.to)) return { ...document, isLater: true };
     // Between other devices, whole files are always refused, and data keys always pass through this computer.
     if (stage.name === 'data') return document;
     return { ...document, isLater: true, exposesPlaintext: document.exposesPlaintext || stage.name === 'deks' };
   }
 }
+
+export const awaitsRecipient = ({ skipped }: StageDocument): boolean =>
+  skipped.some(({ reason }) => reason === AWAITS_RECIPIENT);
 
 const isExposingEscrow = ({ stage, exposesPlaintext, summary }: StageDocument): boolean =>
   stage === 'escrow' && exposesPlaintext && summary.move > 0;
@@ -151,5 +159,7 @@ const isConverted = ({ name, pinned }: Stage, { total, duplicate, skip }: StageD
 export const willExpose = ({ stage, exposesPlaintext }: StageDocument): boolean => exposesPlaintext || stage === 'data';
 
 /** A plan that depends on an earlier stage knows only its total. */
-export const amountOf = ({ isLater, summary }: StageDocument): number =>
-  isLater ? summary.total - summary.skip - summary.duplicate : summary.move;
+export function amountOf({ isLater, summary, skipped }: StageDocument): number {
+  const waiting = skipped.find(({ reason }) => reason === AWAITS_RECIPIENT)?.count ?? 0;
+  return isLater ? summary.total - summary.skip + waiting - summary.duplicate : summary.move;
+}

@@ -21,7 +21,7 @@ import { mergeTasks, newTask, type Task, type TaskKind } from '../standing/tasks
 import type { CheckedObject } from './check/check-device.ts';
 import type { FoundStages } from './find-stages.ts';
 import { isListed } from './listed-objects.ts';
-import type { GivenConsents, PlannedStages } from './planned-stages.ts';
+import { awaitsRecipient, type GivenConsents, type PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
 import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
 
@@ -61,9 +61,9 @@ export class RemainingWork {
     const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
     this.#work = work;
     this.#planned = [...stageTasks.inputs, ...options];
-    this.#lacksOption = options.length > 0;
+    this.#lacksOption = options.length > 0 || planned.documents.some(awaitsRecipient);
     this.#remarks = {
-      certificates: ignoredFiles(planned),
+      certificates: [...ignoredFiles(planned), ...waitingMessages(planned)],
       decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
     };
   }
@@ -110,6 +110,11 @@ function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => 
   return (object) =>
     lists.some((keys) => isListed(object, keys)) || (copiesData && 'other' in object && object.other.kind === 'data');
 }
+
+const waitingMessages = ({ documents }: PlannedStages): readonly string[] =>
+  documents.some(awaitsRecipient)
+    ? ['The listed CMS messages wait for them, because they will name them as their recipient.']
+    : [];
 
 function ignoredFiles({ documents }: PlannedStages): readonly string[] {
   const skipped = documents

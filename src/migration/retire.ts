@@ -252,7 +252,9 @@ function tasksOfNeeded(needed: readonly CheckedKey[], context: Context): readonl
   if (needed.length === 0) return [];
   const objects = needed.map((object) => checkedObject(object, context.ledger));
   const { tasks } = openWorkOf(objects, context);
+  const untried = objects.find(({ objection }) => objection?.finding === 'untried-data');
   const notRetired = newTask('not-retired', {
+    remarks: untried === undefined ? [] : [`The check says about ${untried.label}: ${untried.objection?.reason}.`],
     count: objects.length,
     objects: objects.slice(0, NAMED_OBJECTS).map(taskObject),
   });

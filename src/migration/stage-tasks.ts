@@ -8,7 +8,7 @@ import { isConverting } from '../playbook/migration-file.ts';
 import type { StageDocument } from '../report/documents.ts';
 import { NAMED_OBJECTS } from '../standing/open-work.ts';
 import { newTask, type Task, type TaskObject } from '../standing/tasks.ts';
-import { amountOf, type GivenConsents, willExpose } from './planned-stages.ts';
+import { amountOf, awaitsRecipient, type GivenConsents, willExpose } from './planned-stages.ts';
 import type { Stage } from './stage.ts';
 
 type Input = 'subject' | 'usage';
@@ -88,7 +88,12 @@ export function optionTasks(stages: readonly StageDocument[], given: GivenConsen
   const tasks: Task[] = [];
   if (exposing.length > 0) tasks.push(newTask('plaintext', amountsOf(exposing)));
   if (committing.length > 0)
-    tasks.push(newTask('file-cut-over', { ...amountsOf(committing), isDue: exposing.length === 0 }));
+    tasks.push(
+      newTask('file-cut-over', {
+        ...amountsOf(committing),
+        isDue: exposing.length === 0 && !stages.some(awaitsRecipient),
+      }),
+    );
   return tasks;
 }
 

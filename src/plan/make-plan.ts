@@ -122,6 +122,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const {
     items,
     warnings,
+    notes = [],
     differences,
     stepCounts,
     exposesPlaintext,
@@ -152,6 +153,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ? undefined
       : await (await import('./working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
   const notable = [
+    ...notes,
     ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
     ...trustStatements,

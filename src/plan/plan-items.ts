@@ -113,6 +113,8 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
 interface Candidates {
   readonly candidates: readonly Candidate[];
   readonly warnings: readonly string[];
+  /** Sentences about the files that even the short form of a plan shows. */
+  readonly notes?: readonly string[];
   /** The mistakes in the list of keys. */
   readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
@@ -207,7 +209,9 @@ async function fileCandidates(
     const whySkipped = reasonsToSkip(context, list);
     for (const file of files) skipped.push(certificates?.get(file.path)?.skip ?? (await whySkipped(file)));
   }
-  const { judgeByRecord } = await import('./recorded-files.ts');
+  const { conversionNotes, judgeByRecord } = await import('./recorded-files.ts');
+  const own = files.filter((_, at) => skipped[at] === undefined);
+  const notes = await conversionNotes(own, source, context);
   const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
     skipped[at] === undefined ? await judgeByRecord(file, source, context) : { skip: skipped[at] },
   );
@@ -225,7 +229,7 @@ async function fileCandidates(
       ...verdicts[at],
     }),
   );
-  return { candidates, warnings: files.length === 0 ? [none] : [] };
+  return { candidates, notes, warnings: files.length === 0 ? [none] : [] };
 }
 
 /** Returns a function that makes the `key` of an item from its digest. If a digest comes again, it gets a number. */

@@ -2,11 +2,13 @@
  * Decides about listed files by their records, before any step is previewed. The steps cannot do this, because a
  * commit knows only the path of its file, and neither the row nor the migration.
  */
-import { requireFiles } from '../device/built-in/built-ins.ts';
-import { earlierRecords, type ReencryptionRecord } from '../device/built-in/file-record.ts';
+import { AWAITS_RECIPIENT, requireFiles } from '../device/built-in/built-ins.ts';
+import { earlierRecords, isNameOf, type ReencryptionRecord } from '../device/built-in/file-record.ts';
 import type { SourceFile } from '../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Locator } from '../keys/key-record.ts';
 import { migrationOf } from '../plan-model/model.ts';
+import { refOn } from '../proof/material.ts';
 import type { Candidate } from './decide-items.ts';
 import type { PreviewContext } from './step-preview.ts';
 
@@ -15,7 +17,8 @@ export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'done'>;
 
 export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   try {
-    return await judgeFile(file, manifest, context);
+    const verdict = await judgeFile(file, manifest, context);
+    return Object.keys(verdict).length > 0 ? verdict : await judgeConversion(file, manifest, context);
   } catch (error) {
     // The error of a device concerns the whole plan.
     if (!(error instanceof KeyferryError) || (error.device !== undefined && error.scope !== 'item')) throw error;
@@ -38,6 +41,58 @@ async function judgeFile(file: SourceFile, manifest: string, context: PreviewCon
   const correction = await adapter.whyListedOtherwise(file.path, question);
   if (correction !== null) return { problem: `${file.place}: ${correction}` };
   return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
+}
+
+const isConversion = ({ playbook }: PreviewContext): boolean =>
+  playbook.each.some(({ spec }) => spec.establishes === 'result');
+
+export async function conversionNotes(
+  files: readonly SourceFile[],
+  manifest: string,
+  context: PreviewContext,
+): Promise<readonly string[]> {
+  const listed = isConversion(context) ? files.filter(({ row }) => row !== undefined) : [];
+  return listed.length === 0 ? [] : await requireFiles(context.playbook.files).conversionNotes(manifest, listed);
+}
+
+async function judgeConversion(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
+  const { path, row, place, problem } = file;
+  if (!isConversion(context) || row === undefined || problem !== undefined) return {};
+  const { key = '', algorithm = '', encoding = 'raw', new_algorithm: chosen = algorithm } = row.values;
+  const filled = [...(chosen === algorithm ? [] : ['new-algorithm']), ...(encoding === 'raw' ? [] : ['encoding'])];
+  const ignored = filled.find((column) => !context.playbook.each.some((step) => Object.hasOwn(step.with, column)));
+  if (ignored !== undefined)
+    return {
+      problem: `${place}: the column ${ignored} is for data keys, and this playbook does not read it; empty the cell, or list the file under deks`,
+    };
+
+  const adapter = requireFiles(context.playbook.files);
+  if (context.migration === undefined || !(await adapter.formOf({ path, manifest, algorithm })).isCms) return {};
+  const { state, record } = await adapter.stateOf(path);
+  if (state !== 'none' && isOnTarget(record, context)) return {};
+  const known = AWAITED.get(context) ?? new Map<string, Promise<Locator | undefined>>();
+  AWAITED.set(context, known);
+  if (!known.has(key)) known.set(key, uncertifiedSuccessor(key, context));
+  const [successor, newKey] = [await known.get(key), row.values.new_key];
+  const isAwaited = successor !== undefined && (newKey === undefined || isNameOf(newKey, { key: successor }));
+  return isAwaited ? { skip: AWAITS_RECIPIENT } : {};
+}
+
+/** Thousands of messages name the same few keys. */
+const AWAITED = new WeakMap<PreviewContext, Map<string, Promise<Locator | undefined>>>();
+
+/** Returns the successor of the key with this name, if the gate still waits for its certificate. */
+async function uncertifiedSuccessor(name: string, { gate, devices }: PreviewContext): Promise<Locator | undefined> {
+  const source = devices.get('source');
+  if (gate === undefined || source === undefined) return undefined;
+  for (const locator of await gate.keysNamed('source', name)) {
+    const successor = gate.ledger.find({ locator })?.successor?.locator;
+    if (successor === undefined || locator.type !== 'rsa') continue;
+    const record = await source.device.read(refOn(source, locator), { kcv: false });
+    const { answers } = await gate.explain({ device: 'source', record, loss: 'use', isClaimed: true });
+    if (answers.certificates?.state === 'open') return successor;
+  }
+  return undefined;
 }
 
 /** False if the key of the result may be the old key of this conversion. */

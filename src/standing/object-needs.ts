@@ -9,7 +9,7 @@ import {
   canSwitchOffKeys,
   readsOnlyOwnFormat,
 } from '../device/migration-abilities.ts';
-import { allowedChanges } from '../keys/certificate-changes.ts';
+import { allowedChanges, isAllowedChange } from '../keys/certificate-changes.ts';
 import { canReadData } from '../keys/key-record.ts';
 import type { Objection } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/gate/findings.ts';
@@ -88,7 +88,7 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
       return object.key === undefined ? 'decision' : taskOfData(object.key, objection, files, context);
     case 'certificates': {
       if (objection.changed === undefined) return 'certificates';
-      const isAccepted = objection.changed.every((name) => allowedChanges(choices.inputs).includes(name));
+      const isAccepted = objection.changed.every((name) => isAllowedChange(name, allowedChanges(choices.inputs)));
       return !isTried && isAccepted ? 'compare' : 'changed-certificates';
     }
     // Without a default, the compiler points here when findings.ts gets a new kind of wait.

@@ -59,7 +59,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   decision: (task, { from }) => `${from.name} is still needed for ${which(task, 'object')}.`,
   certificates,
   'changed-certificates': (task) =>
-    `The new certificates of ${oldKeys(task)} differ from the requests, so they do not count.`,
+    `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
   'file-cut-over': (task, { to }) =>
     `When the applications change to ${to.name}, put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
   data: oldData,
@@ -163,11 +163,15 @@ const columnFor = (column: string, { choices }: FollowedMigration): string =>
   choices.keys === undefined ? '' : ` For single keys, use the column ${column} of ${here(choices.keys)}.`;
 
 function trust(task: Task, migration: FollowedMigration): string {
+  const isNamed = task.objects.some(({ name }) => migration.choices.trustIn(name).length > 0);
+  const stale = isNamed
+    ? ' A statement does not count if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.'
+    : '';
   const limit =
     task.count > NAMED_OBJECTS && task.edit.length > 0
       ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
       : '';
-  return `Verifiers may still need signatures of ${oldKeys(task)}. When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${limit}`;
+  return `Verifiers may still need signatures of ${oldKeys(task)}. When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${stale}${limit}`;
 }
 
 const leaveList = ({ choices, file }: FollowedMigration): string =>

@@ -56,7 +56,7 @@ export function csvTable<Columns>(
   text: string,
   place: { readonly file: string; readonly problems: Problems },
   test: HeadingTest<Columns>,
-): Table<Columns> | null {
+): (Table<Columns> & { readonly separator: string }) | null {
   const [announcement = '', announced] = SEPARATOR_LINE.exec(text) ?? [];
   const found = (announced === undefined ? [',', ';', '\t', '|'] : [announced]).flatMap((separator) => {
     let isChosen = false;
@@ -66,7 +66,7 @@ export function csvTable<Columns>(
     }
     const table = tableIn(rows(), test);
     isChosen = true;
-    return table ?? [];
+    return table === null ? [] : { ...table, separator };
   });
   // With the wrong separator, a heading can still begin with a known title.
   return found.sort((one, other) => other.heading.length - one.heading.length)[0] ?? null;

@@ -18,6 +18,7 @@ import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
 import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
+import { conversionNotes } from './conversion-notes.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
 import { formOf } from './file-form.ts';
 import { changedOriginal } from './later-migration.ts';
@@ -48,6 +49,7 @@ export const files: FilesAdapter = {
   undoActions: [discardResult, restoreFile],
   sourceFiles,
   manifestFiles,
+  conversionNotes,
   readManifest,
   hasRow,
   formOf,

@@ -1,5 +1,5 @@
 /**
- * A result counts only for the old key, algorithm, IV, AAD and digest with which it was made. With a wrong row, CBC and
+ * A result counts only for the cells of the row with which it was made. With a wrong row, CBC and
  * ECB give wrong plaintext without an error. So a row that says something else today puts its result in doubt. A row
  * may also describe the result itself, as those of the new manifest do.
  */
@@ -12,9 +12,10 @@ import {
   type ReencryptionState,
 } from '../../device/built-in/file-record.ts';
 import type { ManifestRow, RowQuestion } from '../../device/built-in/files-adapter.ts';
-import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import { fitsBothAlphabets, peekDataKey } from './alphabets.ts';
 import { rowsOf } from './manifest-index.ts';
 import {
   isOriginalInPlace,
@@ -138,8 +139,23 @@ function changedCell(path: string, row: Row, record: ReencryptionRecord): string
   const isKnownAlgorithm = ['', original.algorithm, result.algorithm].includes(algorithm);
   if (!isKnownAlgorithm && !namesItsAlgorithm(path, record)) return 'algorithm';
   if (![original.iv, result.iv].includes(iv.toLowerCase())) return 'IV';
+  if (hasOtherChoice(row.cells, record)) return 'new-algorithm';
+  if (hasOtherEncoding(path, row.cells, record)) return 'encoding';
   const usesAad = original.algorithm === 'aes-gcm' || original.aad !== '';
   return usesAad && ![original.aad, result.aad].includes(aad.toLowerCase()) ? 'AAD' : null;
+}
+
+function hasOtherChoice(cells: Row['cells'], { result }: ReencryptionRecord): boolean {
+  const chosen = cells['new-algorithm'];
+  return chosen ? chosen !== result.algorithm : result.isChosen === true && cells.algorithm !== result.algorithm;
+}
+
+function hasOtherEncoding(path: string, { encoding }: Row['cells'], { original, result }: ReencryptionRecord): boolean {
+  if (!encoding) return false;
+  if (original.encoding !== undefined) return encoding !== original.encoding;
+  // Earlier releases recorded no encoding, but their result shows which one they have used.
+  const file = result.isOfService === true ? null : peekDataKey(path);
+  return file !== null && file.encoding !== encoding && !(encoding === 'base64url' && fitsBothAlphabets(file));
 }
 
 const hasSameName = ({ id, label }: Locator, { key }: Encryption): boolean => id === key.id && label === key.label;
@@ -158,12 +174,8 @@ function namesRecordedKey({ cells, oldKey }: Row, { original, result }: Reencryp
 }
 
 /** True for a CMS message, for which a conversion ignores the algorithm of the row. */
-function namesItsAlgorithm(path: string, { isDataKey, original, result }: ReencryptionRecord): boolean {
-  if (isDataKey !== true) return false;
-  const names = [original.key.id, original.key.label].map((text) => Buffer.from(text, 'hex'));
-  const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), result.size, names);
-  return typeof file !== 'string' && file.algorithm !== null;
-}
+const namesItsAlgorithm = (path: string, { isDataKey }: ReencryptionRecord): boolean =>
+  isDataKey === true && isEnvelopedData(readRegularFile(path, 32));
 
 /** True if a wrong row would have made the conversion fail. */
 const isProven = ({ proof }: ReencryptionRecord): boolean => proof !== 'none' && proof !== 'readable';

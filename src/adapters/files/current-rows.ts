@@ -44,15 +44,14 @@ export async function currentRows(
     const listed = resolve(dirname(list.path), values.path ?? '');
     return realpath(names.find(listed)).catch(() => listed);
   };
-  const earlierRows = new Map<string, Cells>();
-  for (const row of earlier?.manifest.rows ?? [])
-    if (row.problem === null) earlierRows.set(await pathOf(row), row.values);
+  const earlierRows = new Map<string, ManifestRow>();
+  for (const row of earlier?.manifest.rows ?? []) if (row.problem === null) earlierRows.set(await pathOf(row), row);
   const times = { list: (await stat(list.path)).mtimeMs, earlier: earlier ? (await stat(earlier.path)).mtimeMs : 0 };
   const rows = [...list.manifest.rows];
   const changes = new Map<number, Cells>();
   const unproven: string[] = [];
   const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
-    const file = { path, row, earlier: earlierRows.get(path), times, devices };
+    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices };
     const cells = await cellsNow(file, () => unproven.push(row.path ?? path)).catch((cause: unknown) => {
       // An unreadable file keeps its earlier row, so that the IVs of the other files are still written.
       const error = fileFailure(path, cause);
@@ -69,8 +68,8 @@ export async function currentRows(
     unlisted.delete(path);
     await look(index, path, row.values);
   }
-  for (const [path, values] of unlisted) {
-    const index = rows.push({ place: '', values, problem: null, text: '' }) - 1;
+  for (const [path, { values, others }] of unlisted) {
+    const index = rows.push({ place: '', values, others, problem: null, text: '' }) - 1;
     changes.set(index, { ...values, ...(await look(index, path, values)) });
   }
   return { rows, changes, unproven };
@@ -149,6 +148,8 @@ function newCells(row: Cells, { result }: Pick<ReencryptionRecord, 'result'>): C
     iv,
     key: result.needsKeyId === true ? result.key.id : nameOf(result, newKey ?? row.key),
     ...(newKey === undefined ? {} : { 'new-key': '' }),
+    ...(row['new-algorithm'] === undefined ? {} : { 'new-algorithm': '' }),
+    ...(row.encoding !== undefined && result.isOfService === true ? { encoding: '' } : {}),
     ...(aad === '' && row.aad === undefined ? {} : { aad }),
   };
 }

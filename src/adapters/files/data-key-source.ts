@@ -1,35 +1,37 @@
 /** Reads the encrypted data key of a file, for the plan and for the run. */
 
 import type { Finding, Outputs } from '../../device/adapter.ts';
-import type { Encryption } from '../../device/built-in/file-record.ts';
+import { type Encryption, hasRecordedName } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
+import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
+import { DATA_CIPHERS, newIv } from '../../formats/encrypted-data/data-cipher.ts';
 import { DATA_KEY_ALGORITHMS, dataKeyAlgorithm, lengthProblem } from '../../formats/encrypted-data/data-key.ts';
 import {
   behindIv,
   type DataKeyFile,
+  encodingIn,
   HEAD_BYTES,
   readDataKeyFile,
   wholeFile,
 } from '../../formats/encrypted-data/data-key-file.ts';
+import { BY_APPLICATION } from '../../formats/encrypted-data/layout-signs.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
+import { oaepCapacity } from '../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
-import { type KekRun, serviceFormatOf } from './keks.ts';
+import { Alphabets, fitsBothAlphabets } from './alphabets.ts';
+import { recipientNames } from './cms-names.ts';
+import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';
 import { finishedMigration, versionUnder } from './later-migration.ts';
-import { oldFilePath, recordInPlace } from './reencrypted-file.ts';
+import { rowsOf } from './manifest-index.ts';
+import { oldFilePath, readRecord, recordInPlace } from './reencrypted-file.ts';
 
-/** Maps algorithms of data keys to the cipher that decrypts them as data, for devices that cannot unwrap them. */
-export const IN_CLEAR: Readonly<Record<string, DataCipherName | undefined>> = {
-  'aes-gcm': 'aes-gcm',
-  'aes-cbc': 'aes-cbc',
-  'aes-cbc-nopad': 'aes-cbc',
-};
+export const DATA_KEY_NAMES: readonly string[] = [...Object.keys(DATA_KEY_ALGORITHMS), 'aes-gcm'];
 
 /** Rejects with `data-invalid` if the file holds no data key that `key` can have encrypted. */
-export async function readDataKey(
+async function readDataKey(
   run: KekRun,
   path: string,
   args: Arguments,
@@ -58,7 +60,7 @@ export async function readDataKey(
     algorithm: ownAlgorithm,
     bytes,
     bits,
-  } = await dataKeyFile(run, path, { key, iv, isWhole: format !== undefined });
+  } = await dataKeyFile(run, path, { key, iv, isWhole: format !== undefined, args: { encoding: args.encoding } });
   const mechanism = format ?? ownAlgorithm ?? String(row.algorithm ?? '');
   const problem = format === undefined ? formProblem(mechanism, bytes.length, iv.length) : null;
   if (problem !== null) throw invalid(path, problem);
@@ -78,34 +80,62 @@ interface Reading {
   readonly isWhole?: boolean;
   /** The beginning of the file. It is read again if it is absent. */
   readonly head?: Uint8Array;
+  /** The arguments `encoding` and `manifest` of the step. */
+  readonly args: Arguments;
 }
 
 /** Reads the old file, also if a result has taken its place. */
 export async function dataKeyFile(
   run: KekRun,
   path: string,
-  { key, iv, isWhole, head }: Reading,
+  { key, iv, isWhole, head, args }: Reading,
 ): Promise<DataKeyFile> {
   const oldPath = await versionUnder(path, key, run.devices);
   const beginning = head ?? readRegularFile(oldPath, HEAD_BYTES);
   const size = Number((await statIfThere(oldPath))?.size ?? 0);
-  const names = [key.locator.id, key.locator.label].map((text) => Buffer.from(text, 'hex'));
-  const file = isWhole ? wholeFile(beginning, size) : readDataKeyFile(beginning, size, names);
+  const names = isEnvelopedData(beginning) ? await namesInMessage(run, path, key) : [];
+  const encoding = encodingIn(args.encoding);
+  if (isWhole && (encoding ?? 'raw') !== 'raw')
+    throw invalid(path, 'the ciphertext of a key service is read as it is, so leave the column encoding empty');
+  let file = isWhole ? wholeFile(beginning, size) : readDataKeyFile(beginning, size, names, encoding);
+  if (typeof file !== 'string' && encoding === undefined && fitsBothAlphabets(file) && args.manifest) {
+    const manifest = String(args.manifest);
+    const alphabets = await askOnce(run, `alphabets ${manifest}`, async () => new Alphabets(manifest));
+    const [alphabet, other] = alphabets.of(rowsOf(path, manifest)[0]?.values.key);
+    file = other === undefined ? readDataKeyFile(beginning, size, names, alphabet) : TWO_ALPHABETS;
+  }
   if (typeof file === 'string') throw invalid(path, file);
   return behindIv(file, iv);
+}
+
+const TWO_ALPHABETS = 'it can be base64 or base64url, and the other rows have both; fill in the column encoding';
+
+/** A record knows the recipient also if its certificate is not on the device. */
+async function namesInMessage(run: KekRun, path: string, key: KeyRef): Promise<readonly Uint8Array[]> {
+  const { id, label } = key.locator;
+  const { original, result } = readRecord(path) ?? {};
+  const recorded = [original, result].flatMap(
+    (each) => (each && hasRecordedName(each, key.locator) && each.recipient) || [],
+  );
+  return [...[id, label, ...recorded].map((text) => Buffer.from(text, 'hex')), ...(await recipientNames(run, key))];
 }
 
 const invalid = (path: string, problem: string): KeyferryError =>
   new KeyferryError('data-invalid', `keyferry cannot read a data key in ${path}: ${problem}`);
 
+/** These are modes of their own, and no mistyped names. */
+const OTHER_MODE = /(^|[-_/])(ecb|ctr|cfb\d*|ofb|xts|ccm|ocb|eax|siv|cts|nopad|poly1305)($|[-_/])/i;
+
 export function unknownAlgorithm(algorithm: string, known: readonly string[]): string {
+  if (OTHER_MODE.test(algorithm))
+    return `keyferry lacks the mode ${algorithm} for such a file, and has only ${known.join(', ')}; ${BY_APPLICATION}`;
   const hint = suggestion(algorithm, known);
   const problem = algorithm === '' ? 'the row names no algorithm' : `keyferry does not know the algorithm ${algorithm}`;
   return `${problem}${hint === undefined ? '' : `; ${hint}`}`;
 }
 
 function formProblem(algorithm: string, bytes: number, ivBytes: number): string | null {
-  const known = [...new Set([...Object.keys(DATA_KEY_ALGORITHMS), ...Object.keys(IN_CLEAR)])];
+  const known = DATA_KEY_NAMES;
   if (Object.hasOwn(DATA_CIPHERS, algorithm) && !known.includes(algorithm))
     return `data keys under ${algorithm} are not re-wrapped; use the playbook reencrypt-data for this file`;
   if (!known.includes(algorithm)) return unknownAlgorithm(algorithm, known);
@@ -120,7 +150,7 @@ export async function dataKeyFindings(run: KekRun, path: string, args: Arguments
   // If the key was not found, the step that looks for it has already reported this.
   if (!isKeyRef(args.key)) return [];
   try {
-    return [{ level: 'duplicate', reason: 'it was read', outputs: dataKeyOutputs(await readDataKey(run, path, args)) }];
+    return [{ level: 'duplicate', reason: 'it was read', outputs: await dataKeyOutputs(run, path, args) }];
   } catch (error) {
     if (error instanceof KeyferryError && (error.device === undefined || error.scope === 'item'))
       return [{ level: 'block', reason: error.message }];
@@ -131,7 +161,31 @@ export async function dataKeyFindings(run: KekRun, path: string, args: Arguments
   }
 }
 
-export const dataKeyOutputs = (data: WrappedKey): Outputs => ({ data, algorithm: data.mechanism });
+/** rewrap-data-keys carries a data key from one device to the other under RSA-3072 with OAEP. */
+const MAX_INSIDE_BYTES = oaepCapacity(3072, 'sha1');
+
+export async function dataKeyOutputs(run: KekRun, path: string, args: Arguments): Promise<Outputs> {
+  const data = await readDataKey(run, path, args);
+  const { mechanism, bytes } = data;
+  const result = readRecord(path)?.result;
+  // A row of the new manifest has the chosen algorithm in the column `algorithm`.
+  const isNewRow = result?.isChosen === true && result.algorithm !== mechanism && describes(args, result);
+  const chosen = String(args['new-algorithm'] || (isNewRow ? result.algorithm : ''));
+  const [, most = 0] = dataKeyAlgorithm(mechanism)?.lengths?.(bytes.length) ?? [];
+  return {
+    data,
+    algorithm: mechanism,
+    new_algorithm: chosen,
+    new_iv: Buffer.from(chosen === '' || chosen === mechanism ? data.iv : ivFor(chosen)).toString('hex'),
+    obstacle: most > MAX_INSIDE_BYTES ? 'it is too long to go from one device to the other under RSA-OAEP' : '',
+  };
+}
+
+/** Returns a random IV for a data key that gets this algorithm, or no bytes if the algorithm has no IV. */
+export function ivFor(algorithm: string): Uint8Array {
+  if (algorithm === 'aes-gcm') return newIv(algorithm);
+  return dataKeyAlgorithm(algorithm)?.iv === 16 ? newIv('aes-cbc') : new Uint8Array(0);
+}
 
 export const cmsRefusal = (algorithm: string): string =>
   `it is a CMS message, which cannot hold a data key under ${algorithm}; convert it with the application, and take it off the list`;

@@ -8,18 +8,20 @@ import { boundDevice, type FilesConnection } from '../../device/built-in/connect
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { newIv } from '../../formats/encrypted-data/data-cipher.ts';
+import { canChangeTo } from '../../formats/encrypted-data/cms-recipient.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { HEAD_BYTES } from '../../formats/encrypted-data/data-key-file.ts';
+import { endsInPadding, paddingAdvice, SEVERAL_KEYS } from '../../formats/encrypted-data/layout-signs.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
-import { cmsRefusal, dataKeyFile } from './data-key-source.ts';
+import { newRecipient } from './cms-names.ts';
+import { cmsRefusal, dataKeyFile, ivFor } from './data-key-source.ts';
 import { PIECE_BYTES } from './encrypted-content.ts';
-import { keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts';
+import { kekRecord, keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts';
 import { changed, writeResult } from './reencryption.ts';
 import { markOfKey } from './result-proof.ts';
 
-type KeyRun = Pick<FilesConnection, 'devices' | 'keys' | 'salt'>;
+type KeyRun = Pick<FilesConnection, 'devices' | 'keys' | 'salt' | 'certificateFolders'>;
 
 interface DataKeyChange {
   readonly path: string;
@@ -59,7 +61,7 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
   const { oldKey, newKey, old } = change;
   const [from, to] = [boundDevice(run, oldKey), boundDevice(run, newKey)];
   const { mechanism, iv: oldIv = NOTHING } = old;
-  const algorithm = await newAlgorithm(run, change, mechanism);
+  const algorithm = await newAlgorithm(run, change, mechanism, args['new-algorithm']);
   if (from.device.openDataKey === undefined)
     throw new KeyferryError('capability-missing', `${from.settings.name} cannot decrypt data keys`);
   if (algorithm === undefined || to.device.sealDataKey === undefined)
@@ -75,12 +77,16 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
   try {
     if (args.sha256 && createHash('sha256').update(dataKey).digest('hex') !== String(args.sha256).toLowerCase())
       throw new KeyferryError('data-invalid', `${path}: the data key does not have the SHA-256 of the manifest`);
+    if (!args.sha256) requireBareKey(path, dataKey, mechanism, algorithm);
     const isOfService = (await serviceFormatOf(run, newKey)) !== undefined;
     const isKept = algorithm === mechanism && !isOfService;
-    const ownIv = algorithm === 'aes-gcm' || algorithm === 'aes-cbc' ? newIv(algorithm) : NOTHING;
     const aad = isKept || algorithm === 'aes-gcm' ? oldAad : NOTHING;
     const side = { key: newKey, algorithm, aad };
-    const { data: bytes, iv } = await to.device.sealDataKey({ ...side, bytes: dataKey, iv: isKept ? oldIv : ownIv });
+    const { data: bytes, iv } = await to.device.sealDataKey({
+      ...side,
+      bytes: dataKey,
+      iv: isKept ? oldIv : ivFor(algorithm),
+    });
     const again = await to.device.openDataKey?.({ ...side, bytes, iv });
     const isSame = again?.length === dataKey.length && timingSafeEqual(again, dataKey);
     again?.fill(0);
@@ -88,7 +94,7 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
     // The cut-over makes this call while the applications are stopped, and the call needs a right of its own.
     if (isOfService && (await to.device.readsDataKey?.(newKey, bytes)) !== true)
       throw new KeyferryError('verification-failed', `${keyInWords(to, newKey)} does not read the result for ${path}`);
-    const wrappingBits = newKey.locator.type === 'rsa' ? 8 * bytes.length : 0;
+    const wrappingBits = algorithm.startsWith('aes-kw') ? (await kekRecord(run, newKey)).bits : 0;
     const data = { ...old, mechanism: algorithm, bytes, iv, wrappingBits, aad };
     const isAuthenticated =
       (await serviceFormatOf(run, oldKey)) !== undefined || dataKeyAlgorithm(mechanism)?.isAuthenticated === true;
@@ -100,6 +106,21 @@ export async function rewrapInClear(run: KeyRun, path: string, args: Arguments):
 }
 
 const NOTHING = new Uint8Array(0);
+
+/** Throws if the plaintext is more than one data key, so that its application would get other bytes from the result. */
+function requireBareKey(path: string, dataKey: Uint8Array, old: string, next: string): void {
+  const advice = next === old ? null : paddingAdvice(old);
+  if (advice !== null && endsInPadding(dataKey))
+    throw new KeyferryError('data-invalid', `${path}: its data key ends like the padding of PKCS#5; ${advice}`);
+  const view = Buffer.from(dataKey.buffer, dataKey.byteOffset, dataKey.length);
+  if (old === 'aes-cbc' && view.includes(Buffer.alloc(16, 16)))
+    throw new KeyferryError(
+      'data-invalid',
+      `${path} has padding in its middle; ${SEVERAL_KEYS}; otherwise fill in the column sha256`,
+    );
+}
+
+const hexOf = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('hex');
 
 /** Writes the file with the new data key. The bytes after the data key are copied. */
 async function writeKey(
@@ -127,13 +148,16 @@ async function writeKey(
   return await writeResult(conversion, async ({ source, size, result }) => {
     const { buffer, bytesRead } = await source.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     const beginning = buffer.subarray(0, bytesRead);
-    const file = await dataKeyFile(run, path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning });
+    const file = await dataKeyFile(run, path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning, args });
     if (Buffer.compare(file.bytes, old.bytes) !== 0) throw changed(path, 'it has another data key than a moment ago');
-    if (file.algorithm !== null && file.algorithm !== data.mechanism)
+    if (file.algorithm !== null && !canChangeTo(file.algorithm, data.mechanism))
       throw new KeyferryError('data-invalid', `${path}: ${cmsRefusal(data.mechanism)}`);
+    const isChosen = Boolean(args['new-algorithm']) && data.mechanism !== old.mechanism;
+    const name = file.recipient && ((await newRecipient(run, { oldKey, newKey }, file.recipient)) ?? file.recipient);
+    const change = { name, algorithm: isChosen || file.algorithm !== null ? data.mechanism : undefined };
     const { head, rest } = isWhole
       ? { head: data.bytes, rest: size }
-      : file.withKey(data.bytes, data.wrappingBits ?? 0, data.iv);
+      : file.withKey(data.bytes, data.wrappingBits ?? 0, isChosen ? (data.iv ?? NOTHING) : data.iv, change);
     const [read, written] = [
       createHash('sha256').update(beginning.subarray(0, rest)),
       createHash('sha256').update(head),
@@ -145,10 +169,17 @@ async function writeKey(
     }
     return {
       digests: { source: read.digest('hex'), result: written.digest('hex') },
-      original: { ...encryptionOf(oldKey, old, oldAad), ...(wasWhole && { isOfService: true }) },
+      original: {
+        ...encryptionOf(oldKey, old, oldAad),
+        encoding: file.encoding,
+        recipient: hexOf(file.recipient),
+        ...(wasWhole && { isOfService: true }),
+      },
       result: {
         ...encryptionOf(newKey, data, aad),
         ...(isWhole && { isOfService: true }),
+        recipient: hexOf(name),
+        ...(isChosen && { isChosen }),
         ...(needsKeyId && { needsKeyId }),
       },
       oldKey: await markOf(oldKey, wasWhole),

@@ -40,6 +40,8 @@ export interface BoundRow {
   readonly iv: string;
   readonly aad: string;
   readonly sha256: string;
+  readonly newAlgorithm?: string;
+  readonly encoding?: string;
 }
 
 /** The actions for data keys get the algorithm and the IV together with the encrypted key. */
@@ -48,7 +50,16 @@ export function rowIn(args: Arguments, oldKey: KeyRef, newKey: KeyRef): BoundRow
   const { from } = args;
   const algorithm = isWrappedKey(from) ? from.mechanism : text('algorithm');
   const iv = isWrappedKey(from) ? Buffer.from(from.iv ?? []).toString('hex') : text('iv');
-  return { oldKey, newKey, algorithm, iv, aad: text('aad'), sha256: text('sha256') };
+  return {
+    oldKey,
+    newKey,
+    algorithm,
+    iv,
+    aad: text('aad'),
+    sha256: text('sha256'),
+    newAlgorithm: text('new-algorithm'),
+    encoding: text('encoding'),
+  };
 }
 
 const duplicate = (reason: string): Finding => ({ level: 'duplicate', reason });
@@ -98,8 +109,8 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
   return block(`a result under another new key has replaced it; ${ROLL_BACK}`);
 }
 
-const asListed = ({ oldKey, algorithm, iv, aad, sha256 }: BoundRow): Row => ({
-  cells: { algorithm, iv, aad, sha256 },
+const asListed = ({ oldKey, algorithm, iv, aad, sha256, newAlgorithm = '', encoding = '' }: BoundRow): Row => ({
+  cells: { algorithm, iv, aad, sha256, encoding, 'new-algorithm': newAlgorithm },
   oldKey: oldKey.locator,
 });
 

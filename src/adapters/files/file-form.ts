@@ -12,7 +12,7 @@ import { rowsOf } from './manifest-index.ts';
 export async function formOf({ path, manifest, algorithm }: DescribedFile, key?: Locator): Promise<FileForm> {
   const size = Number((await statIfThere(path))?.size ?? 0);
   const start = size === 0 ? Buffer.alloc(0) : beginningOf(path, 32);
-  if (isEnvelopedData(start)) return { algorithms: cmsAlgorithms(path, key), size, mayBeDataKey: true };
+  if (isEnvelopedData(start)) return { algorithms: cmsAlgorithms(path, key), size, mayBeDataKey: true, isCms: true };
   const isKnown = Object.hasOwn(DATA_CIPHERS, algorithm) || dataKeyAlgorithm(algorithm) !== undefined;
   const isOfVault = start.toString('latin1').startsWith('vault:v');
   const iv = algorithm === 'aes-gcm' && manifest !== null ? rowsOf(path, manifest)[0]?.values.iv : undefined;

@@ -9,10 +9,12 @@ import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
 import { hexDigits } from '../../encoding/hex.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Problems, summarise } from '../../errors/problems.ts';
-import { suggestion } from '../../schema/nearest.ts';
+import { ENCODINGS, encodingIn } from '../../formats/encrypted-data/data-key-file.ts';
 import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../storage/csv.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
+import { csvTable } from '../../storage/table.ts';
 import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
+import { columnName, isComment, looksLikeRow, meantColumn } from './manifest-heading.ts';
 
 /** Enough for a million files. */
 const MAX_BYTES = 256 * 1024 * 1024;
@@ -26,31 +28,36 @@ export const shownCell = (text: string): string => (text.length > 300 ? `${text.
 export interface Manifest {
   readonly format: 'csv' | 'json-lines';
   /**
-   * For CSV: the columns in the order of the heading, the heading itself, and what separates its cells. A column
-   * without a name has no values.
+   * For CSV: the columns in the order of the heading, the lines up to the heading, and what separates the cells. A
+   * column without a name has no values.
    */
   readonly columns: readonly string[];
   readonly heading: string;
   readonly separator: string;
+  /** The comment lines before the first row. */
+  readonly comments?: readonly string[];
   readonly rows: readonly ManifestRow[];
 }
 
 /** Returns the text of the manifest. `changes` maps row indexes to new cells. Other rows keep their exact text. */
 export function changedManifest(
-  { format, columns, heading, separator, rows }: Manifest,
+  { format, columns, heading, separator, comments = [], rows }: Manifest,
   changes: ReadonlyMap<number, Readonly<Record<string, string>>>,
 ): string {
   const changed = new Set([...changes.values()].flatMap(Object.keys));
   const added = format === 'csv' ? ROW_COLUMNS.filter((name) => changed.has(name) && !columns.includes(name)) : [];
-  const lines = rows.map(({ text, values }, index) => {
+  const lineOf = ({ text, values, others }: ManifestRow, index: number): string => {
     const cells = changes.get(index);
     if (cells === undefined) return text + separator.repeat(added.length);
     const entries = Object.entries({ ...values, ...cells }).filter(([, value]) => value !== '');
-    if (format === 'json-lines') return JSON.stringify(Object.fromEntries(entries));
+    if (format === 'json-lines') return JSON.stringify({ ...Object.fromEntries(entries), ...others });
     const row = new Map(entries);
-    return [...columns, ...added].map((name) => csvCell(row.get(name) ?? '', separator)).join(separator);
-  });
-  return [...(format === 'csv' ? [[heading, ...added].join(separator)] : []), ...lines, ''].join('\n');
+    return [...columns, ...added]
+      .map((name) => csvCell(row.get(name) ?? String(others?.[name] ?? ''), separator))
+      .join(separator);
+  };
+  const lines = rows.flatMap((row, index) => [lineOf(row, index), ...(row.comments ?? [])]);
+  return [...(format === 'csv' ? [[heading, ...added].join(separator)] : []), ...comments, ...lines, ''].join('\n');
 }
 
 const csvCell = (text: string, separator: string): string =>
@@ -61,7 +68,7 @@ export function readManifest(path: string): Manifest {
   const bytes = readNamedFile(path, 'The manifest', MAX_BYTES);
   const problems = new Problems();
   const text = stripByteOrderMark(decodeText(bytes, path, problems, MAX_BYTES) ?? '');
-  if (text.trimStart().startsWith('[')) {
+  if (/^\s*\[\s*([{[\]"]|$)/.test(text)) {
     const hint = "write each object on a line of its own, for example with: jq -c '.[]' FILE";
     problems.add({ file: path, line: 1, column: 1 }, 'this is a JSON array, not JSON lines', hint);
   }
@@ -73,23 +80,43 @@ export function readManifest(path: string): Manifest {
   throw new KeyferryError('manifest-invalid', summarise(`The manifest ${path}`, diagnostics), { diagnostics });
 }
 
-function readCsv(text: string, file: string, problems: Problems): Manifest {
-  const [announcement = '', announced] = SEPARATOR_LINE.exec(text) ?? [];
-  const separator = announced ?? /^[^\r\n]*?([,;\t])/.exec(text)?.[1] ?? ',';
-  const records = csvRecords(text, announcement.length, separator, { file, problems });
-  const heading = records.next().value;
-  const columns = (heading?.cells ?? []).map((cell) => cell.text.toLowerCase().replaceAll(/[ _]+/g, '-'));
-  for (const [index, { text: title, line, column }] of (heading?.cells ?? []).entries()) {
-    const [place, known = ''] = [{ file, line, column }, columns[index]];
-    if (known === '') continue;
-    if (!ROW_COLUMNS.includes(known))
-      problems.add(place, `unknown column ${JSON.stringify(shownCell(title))}`, suggestion(title, ROW_COLUMNS));
-    else if (columns.indexOf(known) < index) problems.add(place, `the column ${known} appears twice`);
-  }
-  for (const needed of ['path', 'key']) {
+/** Returns the name of each column. A repeated title of the user gets its position, so that both keep their cells. */
+function columnsOf(heading: CsvRecord | undefined, file: string, problems: Problems): readonly string[] {
+  const seen = new Set<string>();
+  const columns = (heading?.cells ?? []).map(({ text: title, line, column }, index) => {
+    const [place, name] = [{ file, line, column }, columnName(title)];
+    const isRepeated = name !== '' && seen.has(name);
+    seen.add(name);
+    const meant = meantColumn(title);
+    if (meant !== undefined && meant !== name)
+      problems.add(place, `unknown column ${JSON.stringify(shownCell(title))}`, `did you mean ${meant}?`);
+    else if (meant !== undefined && isRepeated) problems.add(place, `the column ${name} appears twice`);
+    return isRepeated ? `${name} ${index}` : name;
+  });
+  for (const needed of NEEDED_COLUMNS) {
     if (problems.count > 0 || columns.includes(needed)) continue;
     problems.add({ file, line: heading?.cells[0]?.line ?? 1, column: 1 }, `the heading has no column ${needed}`);
   }
+  return columns;
+}
+
+const NEEDED_COLUMNS: readonly string[] = ['path', 'key'];
+
+function readCsv(text: string, file: string, problems: Problems): Manifest {
+  const tableWith = (count: number): ReturnType<typeof csvTable> =>
+    csvTable(text, { file, problems }, (titles) =>
+      NEEDED_COLUMNS.filter((each) => titles.includes(each)).length >= count ? titles : null,
+    );
+  // An incomplete heading is found too, so that its mistake can be named.
+  const { separator = ',', titleRows = 0 } = tableWith(2) ?? tableWith(1) ?? {};
+  const [announcement = ''] = SEPARATOR_LINE.exec(text) ?? [];
+  const records = csvRecords(text, announcement.length, separator, { file, problems });
+  const top = Array.from({ length: titleRows + 1 }, () => records.next().value ?? []).flat();
+  for (const { cells } of top.slice(0, -1).filter((title) => looksLikeRow(title.cells, file))) {
+    const place = { file, line: cells[0]?.line ?? 1, column: 1 };
+    problems.add(place, 'this row above the heading names a file or an algorithm', 'move it below the heading');
+  }
+  const columns = columnsOf(top.at(-1), file, problems);
   const name = basename(file);
   const rowFrom = ({ cells, text: rowText, isEnded }: CsvRecord): ManifestRow => {
     const line = cells[0]?.line ?? 1;
@@ -101,8 +128,15 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
       ? `${name}:${line}:1: the row has ${cells.length} cells and no line end, so the list may be cut off here`
       : nameless &&
         `${name}:${nameless.line}:${nameless.column}: there is no heading for ${JSON.stringify(shownCell(nameless.text))}`;
+    const others = values.filter(([column]) => column !== '' && !ROW_COLUMNS.includes(column));
     return {
-      ...rowOf(name, { line, column: 1 }, new Map(values.filter(([column]) => column !== '')), problem ?? null),
+      ...rowOf(
+        name,
+        { line, column: 1 },
+        new Map(values.filter(([column]) => ROW_COLUMNS.includes(column))),
+        problem ?? null,
+      ),
+      ...(others.length > 0 && { others: Object.fromEntries(others.map(([column, cell]) => [column, cell?.text])) }),
       ...(isCutOff || nameless !== undefined ? { mayHideRows: true } : {}),
       text:
         cells.length === columns.length
@@ -110,9 +144,26 @@ function readCsv(text: string, file: string, problems: Problems): Manifest {
           : values.map(([, cell]) => csvCell(cell?.text ?? '', separator)).join(separator),
     };
   };
-  const rows: ManifestRow[] = [];
-  for (const record of records) rows.push(rowFrom(record));
-  return { format: 'csv', columns, heading: announcement + (heading?.text ?? ''), separator, rows };
+  const body = new Body();
+  for (const record of records) body.add(isComment(record.cells, file) ? record.text : rowFrom(record));
+  const heading = announcement + top.map((record) => record.text).join('\n');
+  return { format: 'csv', columns, heading, separator, ...body };
+}
+
+/** Collects the rows, and keeps each comment with the row before it. */
+class Body {
+  comments: string[] = [];
+  readonly rows: (ManifestRow & { comments?: string[] })[] = [];
+
+  add(line: Omit<ManifestRow, 'comments'> | string): void {
+    if (typeof line !== 'string') {
+      this.rows.push(line);
+      return;
+    }
+    const before = this.rows.at(-1) ?? this;
+    before.comments ??= [];
+    before.comments.push(line);
+  }
 }
 
 function readJsonLines(text: string, file: string): Manifest {
@@ -135,15 +186,17 @@ function readJsonLines(text: string, file: string): Manifest {
       return [wrong(1, 'the line is not a JSON object')];
     const cells = new Map<string, Cell>();
     let problem: string | null = null;
+    const others: [string, unknown][] = [];
     for (const [name, value] of Object.entries(object)) {
       const column = Math.max(0, content.indexOf(JSON.stringify(name))) + 1;
-      const hint = suggestion(name, ROW_COLUMNS);
-      if (!ROW_COLUMNS.includes(name))
-        problem ??= `${file}:${line}:${column}: unknown field ${JSON.stringify(shownCell(name))}${hint === undefined ? '' : `; ${hint}`}`;
+      const meant = meantColumn(name);
+      if (meant === undefined) others.push([name, value]);
+      else if (meant !== name)
+        problem ??= `${file}:${line}:${column}: unknown field ${JSON.stringify(shownCell(name))}; did you mean ${meant}?`;
       else if (typeof value === 'string') cells.set(name, { text: value, line, column });
       else if (value !== null) problem ??= `${file}:${line}:${column}: ${name} must be text in quotes`;
     }
-    return [row(cells, problem)];
+    return [Object.assign(row(cells, problem), others.length > 0 && { others: Object.fromEntries(others) })];
   });
   return { format: 'json-lines', columns: ROW_COLUMNS, heading: '', separator: ',', rows };
 }
@@ -174,7 +227,7 @@ function rowOf(
     const { line, column } = cells.get(name) ?? start;
     return `${file}:${line}:${column}`;
   };
-  const missing = ['path', 'key'].find((name) => values[name] === undefined);
+  const missing = NEEDED_COLUMNS.find((name) => values[name] === undefined);
   const notHex = Object.entries(HEX_COLUMNS).find(([name, bytes]) => {
     const text = values[name];
     return (
@@ -186,6 +239,9 @@ function rowOf(
     (tooLong === undefined ? null : `${at(tooLong)}: ${tooLong} is longer than ${MAX_CELL_CHARACTERS} characters`) ??
     earlierProblem ??
     (missing !== undefined ? `${at(missing)}: the row names no ${missing}` : null) ??
+    (values.encoding !== encodingIn(values.encoding)
+      ? `${at('encoding')}: encoding must be one of ${ENCODINGS.join(', ')}`
+      : null) ??
     (rounded !== undefined
       ? `${at(rounded)}: a spreadsheet has probably rounded ${rounded}; if it is correct, write 0x before it`
       : null) ??

@@ -8,11 +8,13 @@ import type { FilesConnection, OpenDevices } from '../../device/built-in/connect
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
+import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { ignoreFixedMode, publishFile } from '../../storage/write-file.ts';
+import { publishFile } from '../../storage/write-file.ts';
+import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
-import { failure } from './key-file.ts';
+import { extendedAttributes } from './extended-attributes.ts';
 import { finishedMigration, setAside } from './later-migration.ts';
 import {
   fileStampOf,
@@ -72,7 +74,9 @@ export async function reencrypt(
     let guessedProof: 'readable' | 'none' | null = null;
     const { content, digests, iv } = await copyContent(files, { from, to }, (data) => {
       onPiece(data.length);
-      if (knownProof === null) guessedProof ??= looksRandom(data) ? 'none' : 'readable';
+      if (knownProof !== null || guessedProof !== null) return;
+      if (beginsWithNoise(data, ivBytes)) throw new KeyferryError('data-invalid', `${path}: ${HAS_HEADER}`);
+      guessedProof = looksRandom(data) ? 'none' : 'readable';
     });
     if (isIvInFront && to.algorithm === from.algorithm) requireIvLength(iv, from.iv);
     return {
@@ -94,6 +98,8 @@ export async function reencrypt(
     };
   });
 }
+
+const HAS_HEADER = `its text begins with random bytes, so the file probably has a header that keyferry would damage; if these bytes are content, fill in the column sha256; otherwise ${BY_APPLICATION}`;
 
 interface ResultFiles {
   readonly source: FileHandle;
@@ -155,7 +161,7 @@ export async function writeResult(
       );
       await requireUnchanged();
       const original: FileMark = { ...fileStampOf(before), sha256: written.digests.source };
-      await takeAttributes(result, before, path);
+      await copyRights(source, result, path);
       await result.sync();
       const mark = fileStampOf(await result.stat({ bigint: true }));
       await written.check?.(mark.size);
@@ -168,6 +174,7 @@ export async function writeResult(
         oldKey: written.oldKey,
         newKey: written.newKey,
         ...(written.isDataKey === true ? { isDataKey: true } : {}),
+        ...((await extendedAttributes()) === null ? {} : { hasRights: true }),
         ...(replaces === null ? {} : { replaces: { ...replaces, replaces: undefined } }),
         ...(earlier === undefined ? {} : { earlier }),
       };
@@ -192,22 +199,6 @@ const encryptionOf = ({ key, algorithm, iv, aad, isIvInFront }: Omit<ContentKey,
   aad: Buffer.from(aad).toString('hex'),
   ...(isIvInFront === true ? { isIvInFront } : {}),
 });
-
-/** The result takes the place of the file later, so the same programs must be able to read it. */
-async function takeAttributes(
-  result: FileHandle,
-  { uid, gid, mode }: { readonly uid: bigint; readonly gid: bigint; readonly mode: bigint },
-  path: string,
-): Promise<void> {
-  const own = await result.stat({ bigint: true });
-  if (own.uid !== uid || own.gid !== gid) {
-    await result.chown(Number(uid), Number(gid)).catch((cause: unknown) => {
-      const message = `the result for ${path} cannot get the owner and group of the file (${uid}:${gid})`;
-      throw failure(message, cause, 'Run keyferry as their owner.');
-    });
-  }
-  await result.chmod(Number(mode) & 0o777).catch(ignoreFixedMode);
-}
 
 /** Opens files for `work`, closes them afterwards, and turns errors of the file system into errors of this item. */
 async function withFiles<T>(

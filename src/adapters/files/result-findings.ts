@@ -1,10 +1,12 @@
-/** Previews the steps that write results beside files. */
+/** Previews the re-encryption of whole files. */
 
+import { open } from 'node:fs/promises';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
-import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
+import type { FilesConnection } from '../../device/built-in/connection.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
+import { charactersOf, isPrintable, LEAST_TEXT_BYTES } from '../../encoding/text-form.ts';
 import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
-import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
+import { BY_APPLICATION, containsIv, IV_INSIDE } from '../../formats/encrypted-data/layout-signs.ts';
 import {
   isKeyRef,
   type KeyAttributes,
@@ -14,13 +16,12 @@ import {
   labelText,
   locatorName,
 } from '../../keys/key-record.ts';
-import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { cmsRefusal, dataKeyFile, IN_CLEAR, unknownAlgorithm } from './data-key-source.ts';
+import { whyRightsAreLost } from './access-rights.ts';
+import { unknownAlgorithm } from './data-key-source.ts';
 import { earlierFindings, rowIn } from './earlier-result.ts';
-import { isBetweenTokens, kekFacts, keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts';
+import { beginningOf } from './file-form.ts';
 import { versionUnder } from './later-migration.ts';
-import { originalPath } from './reencrypted-file.ts';
 import { itemMessage } from './result-proof.ts';
 
 /** The new key uses the same mode. If an AES key replaces a 3DES key, the cipher changes with it. */
@@ -36,19 +37,35 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const algorithm = String(args.algorithm ?? '');
   if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
-  const stats = await statIfThere(await versionUnder(path, oldKey, context.devices));
-  const size = Number(stats?.size ?? 0);
+  const source = await versionUnder(path, oldKey, context.devices);
+  const size = Number((await statIfThere(source))?.size ?? 0);
+  const iv = Buffer.from(String(args.iv ?? ''), 'hex');
+  const obstacle = size === 0 ? null : ((await whyRightsAreLost(source)) ?? (await layoutProblem(source, size, iv)));
+  if (obstacle !== null) return [block(obstacle)];
   const reasons = [
     ...formProblems(algorithm, size, String(args.iv ?? ''), String(args.aad ?? '')),
     ...(await keyProblems(context, oldKey, algorithm, ['decrypt'], size)),
     ...(await keyProblems(context, newKey, newCipher(algorithm, newKey.locator.type), ['encrypt', 'decrypt'], size)),
   ];
-  const user = process.getuid?.() ?? 0;
-  if (stats !== null && user !== 0 && Number(stats.uid) !== user)
-    reasons.push(`the file belongs to another user, and only that user or root can replace it`);
   if (reasons.length > 0) return reasons.map(block);
   if (algorithm === 'aes-gcm' || args.sha256) return earlier;
   return [...earlier, note('not authenticated: the manifest has no SHA-256')];
+}
+
+/** A header or a trailer is looked for in this many bytes at each end of a file. */
+const EDGE_BYTES = 64 * 1024;
+
+async function layoutProblem(path: string, size: number, iv: Uint8Array): Promise<string | null> {
+  const head = beginningOf(path, EDGE_BYTES - 1);
+  if (size >= LEAST_TEXT_BYTES && isPrintable(charactersOf(head)))
+    return `it is text, such as base64 or hex, and keyferry re-encrypts only raw bytes; list a data key under deks, or decode the file first, or ${BY_APPLICATION}`;
+  if (containsIv(head, iv, 1)) return IV_INSIDE;
+  if (size <= EDGE_BYTES) return null;
+  const file = await open(path);
+  const { buffer } = await file
+    .read(Buffer.alloc(EDGE_BYTES), 0, EDGE_BYTES, size - EDGE_BYTES)
+    .finally(() => file.close());
+  return containsIv(buffer, iv, 0) ? IV_INSIDE : null;
 }
 
 const isCipher = (name: string): name is DataCipherName => Object.hasOwn(DATA_CIPHERS, name);
@@ -104,81 +121,4 @@ function recordOf(
   const record = records.get(name) ?? device.read(key, { kcv: false }).catch(itemMessage);
   records.set(name, record);
   return record;
-}
-
-/**
- * Reports whether the data key stays inside the devices, and whether a wrong old key would be detected. `because` says
- * why the data key must pass through memory in plaintext, and is null if it need not.
- */
-export async function dataKeyResultFindings(
-  context: FilesConnection,
-  args: Arguments,
-  because: string | null,
-): Promise<readonly Finding[]> {
-  const { from, 'old-key': oldKey, 'new-key': newKey, sha256 } = args;
-  const path = String(args.path);
-  if (!isWrappedKey(from) || !isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
-  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context.devices);
-  if (earlier.some(({ level }) => level !== 'note')) return earlier;
-  const { mechanism } = from;
-  if (from.bytes.length === 0)
-    return [block(`it is encrypted with another key now, and ${originalPath(path)} is deleted`)];
-  const isProven =
-    (await serviceFormatOf(context, oldKey)) !== undefined ||
-    mechanism === 'aes-gcm' ||
-    dataKeyAlgorithm(mechanism)?.isAuthenticated === true ||
-    Boolean(sha256);
-  const doubt = isProven
-    ? []
-    : [note(`${mechanism} does not detect a wrong key; add the SHA-256 of the data key to the manifest`)];
-  if (because === null) return [...earlier, note('its data key stays inside the devices'), ...doubt];
-  const exposure = note(`its data key passes through the memory of this computer IN PLAINTEXT: ${because}`);
-  if (!isBetweenTokens(context, oldKey, newKey))
-    return [...earlier, ...(await conversionFindings(context, args, { oldKey, newKey, from })), exposure, ...doubt];
-  const cipher = IN_CLEAR[mechanism];
-  if (cipher === undefined) return [block(because)];
-  const problems = [
-    ...(await keyProblems(context, oldKey, cipher, ['decrypt'], 0)),
-    ...(await keyProblems(context, newKey, cipher, ['encrypt', 'decrypt'], 0)),
-  ];
-  return [...earlier, ...problems.map(block), exposure, ...doubt];
-}
-
-/** Says whether both keys can do their part, and what changes for the applications. */
-async function conversionFindings(
-  context: FilesConnection,
-  args: Arguments,
-  { oldKey, newKey, from }: { readonly oldKey: KeyRef; readonly newKey: KeyRef; readonly from: WrappedKey },
-): Promise<readonly Finding[]> {
-  const { mechanism, iv } = from;
-  const [old, next] = [await kekFacts(context, oldKey), await kekFacts(context, newKey)];
-  const unable = (key: KeyRef, what: string, problem: string | undefined): Finding =>
-    block(
-      `${keyInWords(boundDevice(context, key), key)} cannot ${what}${problem === undefined ? '' : `: it ${problem}`}`,
-    );
-  if (!old.opens.includes(mechanism) && args['can-unwrap'] !== true) {
-    const others = old.opens.length === 0 ? undefined : `has only ${old.opens.join(', ')}`;
-    return [unable(oldKey, `decrypt data keys with ${mechanism}`, old.problem ?? others)];
-  }
-  const algorithm = await newAlgorithm(context, { oldKey, newKey }, mechanism);
-  if (algorithm === undefined) {
-    const problem =
-      next.serviceFormat === undefined
-        ? 'must be a key in a PKCS#11 device, AWS KMS or Vault that may encrypt and decrypt'
-        : next.problem;
-    return [unable(newKey, 'encrypt data keys', problem)];
-  }
-  const file = await dataKeyFile(context, String(args.path), {
-    key: oldKey,
-    iv,
-    isWhole: old.serviceFormat !== undefined,
-  });
-  if (file.algorithm !== null && file.algorithm !== algorithm) return [block(cmsRefusal(algorithm))];
-  const { name } = boundDevice(context, newKey).settings;
-  if (next.serviceFormat !== undefined)
-    return [
-      note(`it gets the format ${algorithm}, so applications must then call ${name} to decrypt it`),
-      ...(args.aad ? [note('the new ciphertext is not bound to the additional authenticated data of the row')] : []),
-    ];
-  return algorithm === mechanism ? [] : [note(`applications must then decrypt it with ${algorithm} on ${name}`)];
 }

@@ -17,7 +17,7 @@ import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
-import { HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
 import {
   FINGERPRINT_METHODS,
   type Fingerprint,
@@ -351,12 +351,13 @@ async function openInside(
   expected: Fingerprint | null,
   sha256: string,
 ): Promise<{ readonly fingerprint: Fingerprint | null } | null> {
-  const names = [key.locator.id, key.locator.label].map((text) => Buffer.from(text, 'hex'));
+  const names = [key.locator.id, key.locator.label, encryption.recipient ?? ''].map((text) => Buffer.from(text, 'hex'));
   const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), encryption.size, names);
   if (typeof file === 'string') throw failure('data-invalid', file);
   const { algorithm: mechanism, iv } = encryption;
+  const { bytes } = behindIv(file, Buffer.from(iv, 'hex'));
   const payload = file.bits === 0 ? null : ({ class: 'secret', type: 'aes', bits: file.bits } as const);
-  const wrapped = { kind: 'wrapped-key', mechanism, bytes: file.bytes, payload, iv: Buffer.from(iv, 'hex') } as const;
+  const wrapped = { kind: 'wrapped-key', mechanism, bytes, payload, iv: Buffer.from(iv, 'hex') } as const;
   const args = {
     'wrapped-key': { ...wrapped, fingerprint: expected },
     'unwrapping-key': key,

@@ -5,6 +5,7 @@ import type { FileMark } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { syncToDisk } from '../../storage/write-file.ts';
+import { copyRightsAt } from './access-rights.ts';
 import { isFile } from './reencrypted-file.ts';
 
 export const failed = (message: string, hint?: string): KeyferryError =>
@@ -20,6 +21,8 @@ interface Swap {
   readonly nextPath: string;
   /** Describes an unreadable file that may be at `path`, with `old` at `oldPath`. The swap overwrites it. */
   readonly unreadable?: FileMark | undefined;
+  /** False if an earlier release has written the file at `path`, without the ACL that it should have. */
+  readonly hasRights: boolean;
 }
 
 /**
@@ -27,13 +30,15 @@ interface Swap {
  * one. Each change can be repeated after a crash. `path` exists at every moment, except on file systems without hard
  * links.
  */
-export async function swap({ path, old, oldPath, next, nextPath, unreadable }: Swap): Promise<void> {
+export async function swap({ path, old, oldPath, next, nextPath, unreadable, hasRights }: Swap): Promise<void> {
   const isKept = (await statIfThere(oldPath)) !== null;
   if (isKept && !(await isFile(oldPath, old)))
     throw failed(`${oldPath} already exists and is a different file`, 'Delete it if nobody needs it any more.');
   const isUnreadable = unreadable !== undefined && (await isFile(path, unreadable));
   const isMoved = isKept && (isUnreadable || (await statIfThere(path)) === null);
   if (!(await isFile(nextPath, next))) throw failed(`${nextPath} is not complete, or has changed`);
+  // The rights can have changed since the other file was written.
+  if (hasRights && (await statIfThere(path)) !== null) await copyRightsAt(path, nextPath);
   // Applications write to `path`, so it is compared last.
   if (!isMoved && !(await isFile(path, old))) throw failed(`${path} has changed since it was re-encrypted`);
   if (!isKept) {

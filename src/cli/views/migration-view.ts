@@ -6,6 +6,7 @@ import { amountOf, willExpose } from '../../migration/planned-stages.ts';
 import { lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
+import { isConverting } from '../../playbook/migration-file.ts';
 import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -157,7 +158,9 @@ export async function showMigrationPlan(
   const differences = differenceLines(working, file, isShort);
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
-    stage.isLater ? [] : [...(isShort ? stage.notable : stage).notes, ...(copiesObjects ? [] : stage.leftBehind)],
+    stage.isLater && !isConverting(stage.stage)
+      ? []
+      : [...(isShort ? stage.notable : stage).notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
   notes.push(...obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials]))));
   const work = [

@@ -22,7 +22,21 @@ export const BUILT_IN_ROLES: readonly string[] = [VERIFY, FILES];
 export const COMPARISON = `${VERIFY}.${SAME_KEY.name}`;
 
 /** The columns of a manifest. Expressions can use each of them. */
-export const ROW_COLUMNS: readonly string[] = ['path', 'key', 'algorithm', 'iv', 'aad', 'sha256', 'new-key'];
+export const ROW_COLUMNS: readonly string[] = [
+  'path',
+  'key',
+  'algorithm',
+  'iv',
+  'aad',
+  'sha256',
+  'new-key',
+  'new-algorithm',
+  'encoding',
+];
+
+/** The reason for which the plan of a migration leaves a listed file to a later command. */
+export const AWAITS_RECIPIENT =
+  'it is a CMS message, and waits for the certificate of the successor, which will be its recipient';
 
 /** Throws if the session has not loaded the adapter, so that its absence never counts as "there are no files". */
 export function requireFiles(files: FilesAdapter | undefined): FilesAdapter {

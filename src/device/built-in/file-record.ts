@@ -26,6 +26,12 @@ export interface Encryption {
   readonly isOfService?: true;
   /** True if the device finds the key only by its id, so that the new manifest must have the id. */
   readonly needsKeyId?: true;
+  /** For a data key: raw, hex, base64 or base64url. Absent in records of earlier releases. */
+  readonly encoding?: string;
+  /** True if the column `new-algorithm` has chosen another algorithm than the old file has. */
+  readonly isChosen?: true;
+  /** For a CMS message: the element that names the certificate of the key, in hex. */
+  readonly recipient?: string | undefined;
 }
 
 /** A fingerprint with its salt in hex. */
@@ -44,6 +50,8 @@ export interface ReencryptionRecord {
    * somebody has changed the file before.
    */
   readonly proof: 'gcm-tag' | 'key-wrap' | 'sha256' | 'readable' | 'none';
+  /** True if the result has got the ACL and the extended attributes of the old file. */
+  readonly hasRights?: true;
   /** True if only a data key in the file was rewrapped. */
   readonly isDataKey?: true;
   /**

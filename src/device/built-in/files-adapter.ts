@@ -14,6 +14,8 @@ export interface FilesAdapter {
 
   sourceFiles(pattern: string): Promise<SourceFile[]>;
   manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]>;
+  /** Returns sentences about what a conversion of these files will change besides their key. Needs no device. */
+  conversionNotes(manifest: string, files: readonly SourceFile[]): Promise<readonly string[]>;
   readManifest(path: string): { readonly rows: readonly ManifestRow[] };
   hasRow(path: string, manifest: string): boolean;
   /** Says how the file is encrypted, according to its own structure and to its row. Decrypts nothing. */
@@ -52,6 +54,7 @@ export interface FileForm {
   readonly algorithms: readonly string[];
   /** The size in bytes, or 0 if the file is missing. */
   readonly size: number;
+  readonly isCms?: true;
   /** True if the file can hold a wrapped key. */
   readonly mayBeDataKey: boolean;
   /** The length of the IV of AES-GCM. */
@@ -112,6 +115,10 @@ export interface ManifestRow {
   readonly problem: string | null;
   /** True if the file ends in the middle of this row, or if a missing line end may have joined two rows. */
   readonly mayHideRows?: true;
+  /** The cells of the columns that keyferry does not know. */
+  readonly others?: Readonly<Record<string, unknown>> | undefined;
+  /** The comment lines that follow the row. */
+  readonly comments?: readonly string[];
   /** The row as it is in the file, without the line end. */
   readonly text: string;
 }

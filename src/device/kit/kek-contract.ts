@@ -26,6 +26,10 @@ export const CHECK_REWRAP = {
       description: 'The operation that the key has to do',
     }),
     allowed: optional({ kind: 'boolean', description: 'true if an earlier step permits this operation for the key' }),
+    digests: optional({
+      kind: 'boolean',
+      description: 'true if the device must also compute the SHA-256 of the data key',
+    }),
     'earlier-reason': optional({
       kind: 'string',
       description: 'The reason from the check of another key. If it is not empty, this check has the same result',

@@ -3,6 +3,7 @@
  * Only the beginning of the file is read, because the encrypted content behind it stays as it is and may have
  * gigabytes. Messages are DER, or BER with indefinite lengths as `openssl cms -stream` writes them.
  */
+import { derElement, TAG } from '../../encoding/der.ts';
 import type { DataKeyAlgorithmName } from './data-key.ts';
 
 /** A tag, its length and the place of its content. `end` is null if the length is indefinite. */
@@ -18,6 +19,8 @@ export interface CmsRecipient {
   readonly bytes: Uint8Array;
   /** The name of the key in a KEKRecipientInfo, or null for recipients that are named by a certificate. */
   readonly keyId: Uint8Array | null;
+  /** The element that names the key or the certificate, with its tag and length. */
+  readonly name: Uint8Array;
   /** The length of the data key, or 0 if the algorithm of the content is not known. */
   readonly dataKeyBits: number;
   /** True if the message also has a recipient whose algorithm keyferry does not know. */
@@ -167,6 +170,7 @@ function recipientIn(
     algorithm: found,
     bytes: contentOf(head, encrypted),
     keyId: keyId === undefined ? null : contentOf(head, keyId),
+    name: head.subarray(name.start, endOf(name)),
     path: [...around, recipient, encrypted],
     keyLengthAt: isKek && oid !== undefined ? endOf(oid) - 1 : null,
   };
@@ -201,26 +205,69 @@ function rsaAlgorithm(
     : undefined;
 }
 
+/** The parts of a recipient that change together with its encrypted key. */
+export interface RecipientChange {
+  readonly algorithm?: string | undefined;
+  /** A RecipientIdentifier (RFC 5652 §6.2.1). */
+  readonly name?: Uint8Array | undefined;
+}
+
+/** True if a recipient with the algorithm `old` can get the algorithm `next`, and stay the same kind of recipient. */
+export const canChangeTo = (old: string, next: string): boolean =>
+  old.startsWith('rsa-') ? next.startsWith('rsa-') : Object.hasOwn(WRAP_LENGTHS, next);
+
 /**
  * Returns the new beginning of the file. The rest of the file, from `rest` on, stays as it is. `wrappingBits` is the
- * length of the key that wraps the data key now.
+ * length of the key that wraps the data key now, or 0 if that is the same as before.
  */
 export function replaceEncryptedKey(
   head: Uint8Array,
-  { algorithm, path, keyLengthAt }: CmsRecipient,
+  recipient: CmsRecipient,
   encryptedKey: Uint8Array,
   wrappingBits: number,
+  { algorithm = recipient.algorithm, name = recipient.name }: RecipientChange = {},
 ): { readonly head: Uint8Array; readonly rest: number } {
+  const { path, keyLengthAt } = recipient;
   const source = Buffer.from(head);
-  if (keyLengthAt !== null && (algorithm === 'aes-kw' || algorithm === 'aes-kwp')) {
-    const lengths: Readonly<Record<number, number>> = WRAP_LENGTHS[algorithm];
-    source[keyLengthAt] = lengths[wrappingBits] ?? source[keyLengthAt] ?? 0;
-  }
-  const octets = path.at(-1);
-  if (octets === undefined) throw new Error('a recipient has no place');
+  if (keyLengthAt !== null) source[keyLengthAt] = wrapNumber(source[keyLengthAt] ?? 0, algorithm, wrappingBits);
+  const isSame = algorithm === recipient.algorithm && Buffer.compare(name, recipient.name) === 0;
+  if (keyLengthAt !== null || isSame) return replaceContent(source, path, encryptedKey);
+  // RFC 5652 §6.2.1: the version is 0 for an issuer with a serial number, and 2 for a key identifier.
+  const version = derElement(TAG.INTEGER, Uint8Array.of(name[0] === SEQUENCE ? 0 : 2));
+  const content = Buffer.concat([version, name, rsaIdentifier(algorithm), derElement(OCTET_STRING, encryptedKey)]);
+  return replaceContent(source, path.slice(0, -1), content);
+}
+
+/** Returns the last byte of the OID of an AES key wrap. */
+function wrapNumber(old: number, algorithm: string, wrappingBits: number): number {
+  const lengths: Readonly<Record<string, number>> = WRAP_LENGTHS[algorithm === 'aes-kw' ? 'aes-kw' : 'aes-kwp'];
+  const known = Object.values(WRAP_LENGTHS).flatMap((each) => Object.entries<number>(each));
+  const [oldBits = ''] = known.find(([, number]) => number === old) ?? [];
+  return lengths[wrappingBits] ?? lengths[oldBits] ?? old;
+}
+
+/** RFC 3370 §4.2.1 and RFC 3560 §3. SHA-1 is the default of OAEP, so DER leaves it out. */
+function rsaIdentifier(algorithm: string): Uint8Array {
+  const identifier = (number: string, ...parameters: readonly Uint8Array[]): Uint8Array =>
+    derElement(SEQUENCE, derElement(OID, Buffer.from(number, 'hex')), ...parameters);
+  const hashNumber = Object.keys(HASHES).find((number) => HASHES[number] === algorithm);
+  if (hashNumber === undefined) return identifier(RSA_ENCRYPTION, derElement(TAG.NULL));
+  const hash = identifier(hashNumber, derElement(TAG.NULL));
+  const options = [derElement(CONTEXT, hash), derElement(CONTEXT + 1, identifier(MGF1, hash))];
+  return identifier(RSA_OAEP, derElement(SEQUENCE, ...(algorithm === 'rsa-oaep-sha1' ? [] : options)));
+}
+
+/** Gives the last element of `path` a new content. */
+function replaceContent(
+  source: Buffer,
+  path: readonly Element[],
+  content: Uint8Array,
+): ReturnType<typeof replaceEncryptedKey> {
+  const inner = path.at(-1);
+  if (inner === undefined) throw new Error('a recipient has no place');
   // The lengths of all elements around the key change with it. An inner length may need more bytes, which also count
   // for the outer ones.
-  let growth = encryptedKey.length - (endOf(octets) - octets.content);
+  let growth = content.length - (endOf(inner) - inner.content);
   const headers = path.toReversed().map((element): Uint8Array => {
     const old = source.subarray(element.start, element.content);
     if (element.end === null) return old;
@@ -234,7 +281,7 @@ export function replaceEncryptedKey(
     parts.push(source.subarray(at, element.start), headers.at(-1 - index) ?? new Uint8Array());
     at = element.content;
   }
-  return { head: Buffer.concat([...parts, encryptedKey]), rest: endOf(octets) };
+  return { head: Buffer.concat([...parts, content]), rest: endOf(inner) };
 }
 
 /**

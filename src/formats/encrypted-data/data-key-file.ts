@@ -4,9 +4,17 @@
  * written back in the same form.
  */
 import { charactersOf, isPrintable, LEAST_TEXT_BYTES, textFormOf } from '../../encoding/text-form.ts';
-import { type CmsRecipient, cmsRecipients, ENDS_EARLY, isEnvelopedData, replaceEncryptedKey } from './cms-recipient.ts';
+import {
+  type CmsRecipient,
+  cmsRecipients,
+  ENDS_EARLY,
+  isEnvelopedData,
+  type RecipientChange,
+  replaceEncryptedKey,
+} from './cms-recipient.ts';
 import { beginsWithIv, requireIvLength } from './data-cipher.ts';
 import type { DataKeyAlgorithmName } from './data-key.ts';
+import { SEVERAL_KEYS, valuesIn } from './layout-signs.ts';
 
 /** How much of a file is read. The recipients of a CMS message are at its beginning. */
 export const HEAD_BYTES = 256 * 1024;
@@ -14,7 +22,18 @@ export const HEAD_BYTES = 256 * 1024;
 /** No encrypted key is longer: RSA-16384 gives 2 KiB, which are 4 KiB in hex. */
 export const MAX_KEY_BYTES = 5 * 1024;
 
+/** The values of the column `encoding`. */
+export const ENCODINGS = ['raw', 'hex', 'base64', 'base64url'] as const;
+export type Encoding = (typeof ENCODINGS)[number];
+
+export const encodingIn = (cell: unknown): Encoding | undefined => ENCODINGS.find((name) => name === cell);
+
 export interface DataKeyFile {
+  readonly encoding: Encoding;
+  /** The content of the file, if that is text. */
+  readonly text?: string;
+  /** For a CMS recipient with an RSA key: the element that names its certificate. */
+  readonly recipient?: Uint8Array | undefined;
   /** Null: the file does not say how its data key is encrypted. */
   readonly algorithm: DataKeyAlgorithmName | null;
   readonly bytes: Uint8Array;
@@ -24,15 +43,25 @@ export interface DataKeyFile {
    * Returns the new beginning of the file for another encrypted key. The rest of the file, from `rest` on, stays as it
    * is.
    */
-  withKey(key: Uint8Array, wrappingBits: number, iv?: Uint8Array): { readonly head: Uint8Array; readonly rest: number };
+  withKey(
+    key: Uint8Array,
+    wrappingBits: number,
+    iv?: Uint8Array,
+    change?: RecipientChange,
+  ): { readonly head: Uint8Array; readonly rest: number };
 }
 
 /**
- * `head` is the beginning of the file, and `names` are the id and the label of the old key. Returns a reason if the
- * file holds no encrypted data key.
+ * `head` is the beginning of the file. `names` are the id and the label of the old key, and the elements with which a
+ * CMS message names its certificates. Returns a reason if the file holds no encrypted data key.
  */
-export function readDataKeyFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
-  if (isEnvelopedData(head)) return cmsFile(head, size, names);
+export function readDataKeyFile(
+  head: Uint8Array,
+  size: number,
+  names: readonly Uint8Array[],
+  encoding?: Encoding,
+): DataKeyFile | string {
+  if (isEnvelopedData(head) && (encoding ?? 'raw') === 'raw') return cmsFile(head, size, names);
   if (size === 0) return 'it is empty';
   const text = Buffer.from(head.subarray(0, MAX_KEY_BYTES)).toString('latin1');
   const [start] = /^(-----BEGIN (CMS|PKCS7)|MIME-Version:)/.exec(text) ?? [];
@@ -40,16 +69,23 @@ export function readDataKeyFile(head: Uint8Array, size: number, names: readonly 
     const form = start.startsWith('MIME') ? 'SMIME' : 'PEM';
     return `it is a CMS message in text form; convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
   }
-  if (size > MAX_KEY_BYTES) return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either`;
+  const several = valuesIn(text).filter(({ length }) => length >= 16).length > 1 ? `; ${SEVERAL_KEYS}` : '';
+  if (size > MAX_KEY_BYTES)
+    return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either${several}`;
   const characters = charactersOf(head);
   const isText = isPrintable(characters);
   if (isText && characters.length <= head.length / 2) return 'it is text in UTF-16; save it as UTF-8';
   // Some Windows programs put a byte order mark before the text.
   const mark = head.subarray(0, head.length - characters.length);
-  const form = isText ? textFormOf(Buffer.from(characters).toString('latin1')) : null;
-  if (isText && form === null && size >= LEAST_TEXT_BYTES)
-    return 'it is text, but not an encrypted key in hex or base64';
+  const content = Buffer.from(characters).toString('latin1');
+  const form = isText && encoding !== 'raw' ? textFormOf(content, encoding) : null;
+  const isOtherText = isText && form === null && size >= LEAST_TEXT_BYTES;
+  if (encoding !== undefined && (isOtherText || encoding !== (form?.name ?? 'raw')))
+    return `it is not one encrypted key in the encoding ${encoding}; correct the column encoding${several}`;
+  if (isOtherText) return `it is text, but not an encrypted key in hex or base64${several}`;
   return {
+    encoding: form?.name ?? 'raw',
+    ...(form !== null && { text: content }),
     algorithm: null,
     bytes: form?.bytes ?? head,
     bits: 0,
@@ -61,7 +97,7 @@ export function readDataKeyFile(head: Uint8Array, size: number, names: readonly 
 export function wholeFile(head: Uint8Array, size: number): DataKeyFile | string {
   if (size === 0) return 'it is empty';
   if (size > MAX_KEY_BYTES) return `it has ${size} bytes, and no encrypted key is so long`;
-  return { algorithm: null, bytes: head, bits: 0, withKey: (key) => ({ head: key, rest: size }) };
+  return { encoding: 'raw', algorithm: null, bytes: head, bits: 0, withKey: (key) => ({ head: key, rest: size }) };
 }
 
 /**
@@ -69,8 +105,8 @@ export function wholeFile(head: Uint8Array, size: number): DataKeyFile | string 
  */
 export function behindIv(file: DataKeyFile, iv: Uint8Array = new Uint8Array(0)): DataKeyFile {
   if (!beginsWithIv(file.bytes, iv)) return file;
-  const withKey: DataKeyFile['withKey'] = (key, wrappingBits, newIv = iv) => {
-    requireIvLength(newIv, iv);
+  const withKey: DataKeyFile['withKey'] = (key, wrappingBits, newIv = iv, change = {}) => {
+    if (change.algorithm === undefined) requireIvLength(newIv, iv);
     return file.withKey(Buffer.concat([newIv, key]), wrappingBits);
   };
   return { ...file, bytes: file.bytes.subarray(iv.length), withKey };
@@ -81,12 +117,22 @@ function cmsFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): 
   if (recipients === ENDS_EARLY && size > head.length)
     return `it is a CMS message whose recipients take more than ${HEAD_BYTES / 1024} KiB, and keyferry reads no more`;
   if (typeof recipients === 'string') return `it is a damaged CMS message: ${recipients}`;
-  const isNamed = ({ keyId }: CmsRecipient): boolean =>
-    keyId !== null && names.some((name) => Buffer.compare(name, keyId) === 0);
+  const isNamed = ({ keyId, name }: CmsRecipient): boolean =>
+    names.some((each) => Buffer.compare(each, keyId ?? name) === 0);
   const named = recipients.filter(isNamed);
   const [only, other] = named.length > 0 ? named : recipients;
   if (only === undefined) return 'it is a CMS message, but keyferry cannot replace the key of any of its recipients';
-  if (other !== undefined) return 'it is a CMS message, but it does not show which of its recipients has the old key';
-  const { algorithm, bytes, dataKeyBits: bits } = only;
-  return { algorithm, bytes, bits, withKey: (key, wrappingBits) => replaceEncryptedKey(head, only, key, wrappingBits) };
+  if (named.length > 1)
+    return 'it is a CMS message with several recipients for the old key; convert it with its application, and take it off the list';
+  if (other !== undefined)
+    return 'it is a CMS message, but it does not show which of its recipients has the old key; store the certificate that it names on the old device, with the id of the key';
+  const { algorithm, bytes, dataKeyBits: bits, keyId, name } = only;
+  return {
+    encoding: 'raw',
+    recipient: keyId === null ? name : undefined,
+    algorithm,
+    bytes,
+    bits,
+    withKey: (key, wrappingBits, _iv, change) => replaceEncryptedKey(head, only, key, wrappingBits, change),
+  };
 }

@@ -25,6 +25,8 @@ export const DATA_KEY_ALGORITHMS = {
   'aes-kw': { iv: 0, lengths: (bytes) => exactly(bytes - 8), isAuthenticated: true },
   /** RFC 5649. */
   'aes-kwp': { iv: 0, lengths: (bytes) => [bytes - 15, bytes - 8], isAuthenticated: true },
+  /** RFC 3394 after the padding of PKCS#5, which CloudHSM offers. */
+  'aes-kw-pkcs5': { iv: 0, lengths: (bytes) => [bytes - 16, bytes - 9], isAuthenticated: true },
   'aes-ecb': { iv: 0, lengths: exactly, isAuthenticated: false },
   /** With PKCS#7 padding, as for other data. It shows nearly every wrong key, but not all of them. */
   'aes-cbc': { iv: 16, lengths: (bytes) => [bytes - 16, bytes - 1], isAuthenticated: false },

@@ -1,6 +1,6 @@
 /** Finds for each listed file of a key that is about to go another key that reads the file. */
 
-import { type BoundDevice, isKind } from '../../device/adapter.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
@@ -13,6 +13,7 @@ import { rollbacksOf, switchingRuns } from '../way-back.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
+import { adviceFor, adviceForResult, lateWrite, otherListOf, whyNoSample } from './file-advice.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { OldKey } from './old-key.ts';
 import type { Copy } from './other-ways.ts';
@@ -35,18 +36,19 @@ interface FileNeed {
 
 /** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */
 type Reading =
-  | { readonly reader: Locator }
+  | { readonly reader: Locator; readonly isConfirmed?: boolean }
   | { readonly sampled: Locator }
   | { readonly cause: 'deleted' | 'under-a-namesake' }
   | { readonly reason: string };
 
-/** Counts the files that have a reader. Thousands of files have the same few keys. */
+/** Collects the files that have a reader. Thousands of files have the same few keys. */
 class Readers {
-  count = 0;
+  /** Maps each path to true if a digest or a tag has confirmed the content that is in place. */
+  readonly files = new Map<string, boolean>();
   readonly #keys = new Map<string, Locator>();
 
-  add(key: Locator): void {
-    this.count += 1;
+  add({ path }: ListedFile, key: Locator, isConfirmed = false): void {
+    this.files.set(path, isConfirmed);
     this.#keys.set(locatorName(key), key);
   }
 
@@ -66,8 +68,6 @@ interface Untried {
 
 /** A row whose key is on no device. It may be a mistyped name of any key. */
 type Stray = ListedFile & { readonly name: string };
-
-const OFF_THE_LIST = 'take it off the list and run migrate or reencrypt-data again';
 
 export class ListedData {
   readonly #scene: FileScene;
@@ -104,8 +104,8 @@ export class ListedData {
         const reason = `${file.path} still needs it: ${reading.reason}${otherListOf(file, manifests)}`;
         return { file: file.path, reason };
       }
-      if ('reader' in reading) read.add(reading.reader);
-      if ('sampled' in reading) sampled.add(reading.sampled);
+      if ('reader' in reading) read.add(file, reading.reader, reading.isConfirmed);
+      if ('sampled' in reading) sampled.add(file, reading.sampled);
     }
     const doubt = isReading
       ? ((await this.#strayNeed(locator, trials)) ?? (await this.#addedNeed(locator, trials)))
@@ -153,20 +153,15 @@ export class ListedData {
       key,
     );
     const copy = (await trials.find(trial))?.record.locator;
-    if (copy === undefined) return record === null ? { reason: this.#whyNoSample(file, key, trial, trials) } : reading;
+    if (copy === undefined)
+      return record === null
+        ? { reason: whyNoSample(file, key, { ...trial, failure: trials.failure }, this.#scene) }
+        : reading;
     if (state !== 'committed') return { sampled: copy };
     // The cut-over can have put the file under a key with other material.
     for (const each of [key, copy])
       if (await adapter.isResultKey(file.path, record, each, devices)) return { sampled: copy };
     return reading;
-  }
-
-  #whyNoSample(file: ListedFile, key: Locator, { algorithms }: Trial, { failure }: CopyTrials): string {
-    const cipher = algorithms.join(' and ') || file.algorithm || 'its cipher';
-    const refusal = `no device with a copy can decrypt it with ${cipher}${failure === undefined ? '' : ` (${failure})`}`;
-    if (this.#scene.ledger.isDataKey(file))
-      return `it has not been re-encrypted, and ${refusal}; ${adviceFor(file, key, this.#scene)}`;
-    return `${refusal}; copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
   }
 
   async #trialOf(file: ListedFile, key?: Locator): Promise<Trial> {
@@ -256,7 +251,7 @@ export class ListedData {
     for (const copy of copies)
       for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
         const reading = await readingWithout(file, copy, this.#scene);
-        if ('reader' in reading) readers.add(reading.reader);
+        if ('reader' in reading) readers.add(file, reading.reader);
         if (!('reason' in reading)) continue;
         // Older runs than the last cut-over and its conversion may belong to an earlier migration.
         const runs = files.writersOf([file.path]).slice(0, 2);
@@ -331,44 +326,6 @@ export class ListedData {
   }
 }
 
-/** Names the list of a file if it is not the one that people would look at. */
-function otherListOf({ manifest }: ListedFile, current: readonly ManifestRows[]): string {
-  if (manifest === null || current.length === 0 || current.some(({ path }) => path === manifest)) return '';
-  return ` (it is listed in ${manifest})`;
-}
-
-function lateWrite(path: string, original: string): string {
-  return (
-    `${original} has been written since the cut-over, probably by a program that had the file open; stop that program; ` +
-    `to keep what it has written, move the file and ${path}.reencrypted.json away, give ${original} the name of the file, and convert it again; ` +
-    `otherwise delete ${original}`
-  );
-}
-
-/** Says how a file gets its new key. */
-function adviceFor(
-  file: ListedFile,
-  key: Pick<Locator, 'serial'>,
-  { ledger, devices }: Pick<FileScene, 'ledger' | 'devices'>,
-): string {
-  const migrating = 'run migrate with --allow-plaintext and --cut-over, or take it off the list';
-  const others = [...devices.values()].filter(({ description }) => description.serial !== key.serial);
-  const hasOnlyYubiHsms = others.length > 0 && others.every(({ settings }) => isKind(settings, 'yubihsm'));
-  if (hasOnlyYubiHsms)
-    return 'keyferry converts no file for a YubiHSM, so convert it with its application, and take it off the list';
-  if (ledger.isDataKey(file)) return migrating;
-  const old = [...devices.values()].find(({ description }) => description.serial === key.serial);
-  if (old !== undefined && old.description.capabilities.ciphers === undefined)
-    return `if it holds a data key, run rewrap-data-keys and commit-data, or list it under deks; otherwise convert it with its application, and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
-  return file.isSeen ? `run reencrypt-data and commit-data, or ${OFF_THE_LIST}` : migrating;
-}
-
-/** Returns null if a migration of this device lists the file already. */
-function adviceForResult({ manifest }: ListedFile, { serial }: Locator, ledger: Ledger): string | null {
-  if (manifest === null || ledger.manifestsOf(serial).some(({ path }) => path === manifest)) return null;
-  return `convert it again, with the manifest that its cut-over has written (${manifest}.new)`;
-}
-
 /** Looks in the record of the file for another key than `key`, and tries that key on its device. */
 async function readingWithout(file: ListedFile, key: Locator, scene: FileScene): Promise<Reading> {
   const { ledger, readers = [] } = scene;
@@ -411,7 +368,7 @@ async function readingOfResult(
   { ledger, devices }: FileScene,
 ): Promise<Reading> {
   const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices);
-  if (reason === null) return { reader: record.result.key };
+  if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
   const commit = ledger.files.writersOf([path]).slice(0, 1);
   if (commit.length === 0) return { reason };
   return { reason: `${reason}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}` };

@@ -37,8 +37,7 @@ class Proof {
 export type { Proof };
 
 interface FileReaders {
-  /** The number of files. */
-  readonly count: number;
+  readonly files: ReadonlyMap<string, boolean>;
   readonly keys: readonly Locator[];
 }
 
@@ -76,13 +75,13 @@ export class WhatStays {
 
   /** A reader can be on the old device, because the same files keep that key in turn. */
   filesReadBy(read: FileReaders, sampled: FileReaders): Proof {
-    const its = read.count > 0 && sampled.count > 0 ? '' : 'its ';
-    const files = ({ count }: FileReaders): string => `${its}${quantity(count, 'listed file')}`;
+    const its = read.files.size > 0 && sampled.files.size > 0 ? '' : 'its ';
+    const files = (readers: FileReaders): string => `${its}${quantity(readers.files.size, 'listed file')}`;
     const parts: string[] = [];
-    if (read.count > 0) parts.push(`${this.#namesOf(read.keys)} reads ${files(read)}`);
-    if (sampled.count > 0)
+    if (read.files.size > 0) parts.push(`${this.#namesOf(read.keys)} reads ${files(read)}`);
+    if (sampled.files.size > 0)
       parts.push(`the device of ${this.#namesOf(sampled.keys)} opens a sample in the algorithm of ${files(sampled)}`);
-    return new Proof('seen', parts.join(', and '));
+    return new Proof('seen', parts.join(', and '), new Map([...read.files, ...sampled.files]));
   }
 
   #namesOf(readers: readonly Locator[]): string {

@@ -186,7 +186,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'what the PKCS#11 adapters share must not know which of them is using it',
   },
   files: {
-    may: ['built-in', 'proof', 'kit', 'adapter-port', 'cloud-packages', 'encrypted-data', ...BASE],
+    may: ['built-in', 'proof', 'kit', 'adapter-port', 'certificates', 'cloud-packages', 'encrypted-data', ...BASE],
     reason: 'files are an adapter, so it answers what the core asks and knows nothing of the engine',
   },
   'built-in': {

@@ -18,3 +18,10 @@ export const MODIFIED = optional({
   kind: 'string',
   description: 'when the file was last changed; later changes are refused',
 });
+
+export const FORM_COLUMNS = {
+  encoding: {
+    shape: { kind: 'string', description: 'raw, hex, base64 or base64url; if it is empty, the file shows it' },
+  },
+  'new-algorithm': { shape: { kind: 'string', description: 'how the new key encrypts the data key; it may be empty' } },
+} as const;

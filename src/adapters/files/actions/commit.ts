@@ -59,7 +59,16 @@ export const commitFile = fileAction({
         throw failed(`the result for ${file} was not put in place: ${why}`, hint);
       }
       const [old, next, unreadable] = [record.original, record.result, record.replaces?.result];
-      await swap({ path: file, old, oldPath: originalPath(file), next, nextPath: resultPath(file), unreadable });
+      const hasRights = record.replaces === undefined || record.replaces.hasRights === true;
+      await swap({
+        path: file,
+        old,
+        oldPath: originalPath(file),
+        next,
+        nextPath: resultPath(file),
+        unreadable,
+        hasRights,
+      });
       return resultOf(file, record);
     }),
   reconcile: (connection, { args: { path: file }, wasAnswered }) =>

@@ -45,7 +45,15 @@ export const restoreFile = fileAction({
         // The result has not taken the place of the file yet, so `original` is only a second name of it.
         await rm(original);
         await syncToDisk(dirname(file));
-      } else await swap({ path: file, old, oldPath: resultPath(file), next, nextPath: original });
+      } else
+        await swap({
+          path: file,
+          old,
+          oldPath: resultPath(file),
+          next,
+          nextPath: original,
+          hasRights: record.hasRights === true,
+        });
       return done({});
     });
   },

@@ -2,8 +2,8 @@
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
+import { dataKeyResultFindings } from '../data-key-findings.ts';
 import { rewrapInClear } from '../data-keys.ts';
-import { dataKeyResultFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';
 import { DATA_KEY_BY_HAND, DATA_KEY_INPUT } from './write-data-key.ts';
 

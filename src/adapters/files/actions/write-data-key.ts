@@ -2,11 +2,11 @@
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { object, path, required } from '../../../schema/shape.ts';
+import { object, optional, path, required } from '../../../schema/shape.ts';
+import { dataKeyResultFindings } from '../data-key-findings.ts';
 import { writeDataKey } from '../data-keys.ts';
-import { dataKeyResultFindings } from '../result-findings.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';
-import { artifact, MODIFIED } from './arguments.ts';
+import { artifact, FORM_COLUMNS, MODIFIED } from './arguments.ts';
 
 export const DATA_KEY_INPUT = {
   path: required(path('the file')),
@@ -15,6 +15,8 @@ export const DATA_KEY_INPUT = {
   'new-key': key('the key that encrypts the data key in the result'),
   sha256: { shape: { kind: 'string', description: 'the SHA-256 of the data key in plaintext, in hex' } },
   modified: MODIFIED,
+  ...FORM_COLUMNS,
+  manifest: optional(path('the list whose other rows decide between base64 and base64url')),
 } as const;
 
 export const DATA_KEY_BY_HAND = (file: unknown): string =>

@@ -15,11 +15,11 @@ import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts'
 import { isUnable, isUndecryptable } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, ckrName } from '../module/constants.ts';
 import { CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
+import { discard } from '../module/optional-calls.ts';
 import { withRetry } from '../module/retried-reads.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { makeWith, type Template, templateOf } from '../objects/template.ts';
 import { withTrialKey } from '../probes/trial-key.ts';
-import { discard } from '../probes/wrap-probe.ts';
 import { mechanismOfRule } from '../profile.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';

@@ -48,5 +48,7 @@ async function filesUnderCopy(copy: GoingCopy): Promise<Answer> {
 function answerOf({ stays }: Going, files: FilesAnswer, finding: Finding): Answer {
   if ('reason' in files) return { state: 'open', finding, ...files };
   const { read, sampled } = files;
-  return read.count + sampled.count === 0 ? notConcerned('no-listed-file') : met(stays.filesReadBy(read, sampled));
+  return read.files.size + sampled.files.size === 0
+    ? notConcerned('no-listed-file')
+    : met(stays.filesReadBy(read, sampled));
 }

@@ -17,7 +17,6 @@ import {
 } from '../../../support/playbooks/plan-playbook.ts';
 
 const SHA256 = 'ab'.repeat(32);
-const KNOWN = 'known: path, key, algorithm, iv, aad, sha256, new-key';
 
 function aManifest(content: string, name = 'files.csv', files: readonly string[] = ['a', 'b', 'c']): string {
   const folder = aFolder();
@@ -53,6 +52,10 @@ describe('a manifest as CSV', () => {
   test.each([
     ['semicolons', 'path;key;iv;new-key\na b;k,1;00FF;\n"c;d";k2;;k3\n'],
     ['an announced separator', 'sep=;\r\npath;key;iv;new-key\r\na b;k,1;00FF;\r\n"c;d";k2;;k3\r\n'],
+    [
+      'a title, comments and further columns',
+      'Files, May\n\nid;path;key;iv;new-key;Date\n# first; second\n#1;a b;k,1;00FF;;x\n2;"c;d";k2;;k3;\n#end',
+    ],
     ['tabs', 'path\tkey\tiv\tnew-key\na b\tk,1\t00FF\t\nc;d\tk2\t\tk3\n'],
     ['old Macintosh line ends', 'path,key,iv,new-key\ra b,"k,1",00FF,\rc;d,k2,,k3\r'],
     ['other headings', '"Path",KEY, Iv ,New Key\na b,"k,1",00FF,\nc;d,k2,,k3\n'],
@@ -86,7 +89,15 @@ describe('a manifest as CSV', () => {
 
   test.each([
     ['path,key,algoritm\na,k,aes-cbc\n', 1, 10, 'unknown column "algoritm"', 'did you mean algorithm?'],
-    ['sep=;\npath;key;remarks\na;k;b\n', 2, 10, 'unknown column "remarks"', KNOWN],
+    ['sep=;\npath;key;SHA-256\na;k;b\n', 2, 10, 'unknown column "SHA-256"', 'did you mean sha256?'],
+    ['a,k\npath,key\n', 1, 1, 'this row above the heading names a file or an algorithm', 'move it below the heading'],
+    [
+      'gone,k,aes-kw\npath,key,algorithm\n',
+      1,
+      1,
+      'this row above the heading names a file or an algorithm',
+      'move it below the heading',
+    ],
     ['path,key\r"a,k\r', 2, 1, 'the quotes in this cell do not match', 'write a quote inside quotes twice'],
     ['path,iv\na,00\n', 1, 1, 'the heading has no column key', undefined],
     ['path,key,path\na,k,b\n', 1, 10, 'the column path appears twice', undefined],
@@ -215,6 +226,13 @@ describe('a rewritten manifest', () => {
     );
     const full = 'iv,path,key,new-key\n00,a,k1,\n00,b,k2,k9\n';
     expect(changedManifest(readManifest(aManifest(full)), changes)).toBe(full.replace('00,b,k2,k9', 'ff,b,k9,'));
+  });
+
+  test('keeps the title, the comments and the columns of the user', () => {
+    const text = 'Our files\nNote,path,key,iv,new-key,note\n# one\nx,a,k1,,,\n# two\n"y,z",b,k2,,,w\n# three\n';
+    expect(changedManifest(readManifest(aManifest(text)), changes)).toBe(text.replace('k2,', 'k9,ff'));
+    const lines = '{"path":"a","key":"k1"}\n{"path":"b","key":"k2","tenant":7}\n';
+    expect(changedManifest(readManifest(aManifest(lines)), changes)).toBe(lines.replace('"k2"', '"k9","iv":"ff"'));
   });
 
   test('as JSON lines keeps also lines that it cannot read', () => {

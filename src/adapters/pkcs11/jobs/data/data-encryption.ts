@@ -10,7 +10,7 @@ import { bulkBytes, discardBytes } from '../../../../device/kit/bulk-bytes.ts';
 import { DATA_CIPHERS, GCM_TAG_BYTES } from '../../../../formats/encrypted-data/data-cipher.ts';
 import { isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
-import { CKM, CKR } from '../../module/constants.ts';
+import { CKM, CKR, ckrName } from '../../module/constants.ts';
 import { CryptokiError, type Handle, type Mechanism } from '../../module/cryptoki.ts';
 import { DATA_MECHANISMS } from '../../operations/data-ciphers.ts';
 import type { Token } from '../../token.ts';
@@ -34,7 +34,7 @@ export async function cryptData(token: Token, key: Handle, request: CryptRequest
     if (request.direction === 'decrypt' && isWrongData(error))
       throw token.fail(
         'data-invalid',
-        `${request.algorithm}: the device cannot decrypt the data with this key and IV.`,
+        `${request.algorithm}: the device cannot decrypt the data with this key and IV${isUnexplained(error) ? ` (${error.call} returns ${ckrName(error.value)})` : ''}.`,
       );
     throw error;
   }

@@ -10,9 +10,11 @@ import { inWords } from '../../../../keys/key-record.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
+import { attempt, discard } from '../../module/optional-calls.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { createSessionKey } from '../../operations/session-keys.ts';
-import { attempt, discard, type ResolvedWrap } from '../../probes/wrap-probe.ts';
+import { hasFipsLimitsForPairs } from '../../probes/key-limits.ts';
+import type { ResolvedWrap } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';
 import { Answers } from '../../token-cache.ts';
 
@@ -69,11 +71,12 @@ export async function dataKeyRefusal(
 }
 
 async function isAble(token: Token, direction: Direction, name: string, type: number): Promise<boolean> {
+  if (type === CKM.RSA_PKCS && hasFipsLimitsForPairs(token)) return false;
   // A test of RSA would generate a key pair on the device, which takes seconds.
   const isTestable = token.isProbing && token.mechanisms.has(CKM.AES_ECB) && type !== CKM.RSA_PKCS;
   const tested = isTestable ? await tryThrowAwayKey(token, direction, withIv(type, name, undefined)) : null;
   if (tested !== null) return tested;
-  const { flags } = await token.module.C_GetMechanismInfo(token.info.slot, type);
+  const flags = (await token.mechanismInfo(type))?.flags ?? 0;
   return (flags & (direction === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP)) !== 0;
 }
 

@@ -19,12 +19,12 @@ import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import { attempt } from '../../module/optional-calls.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { publicNumbers, spkiOf } from '../../objects/public-half.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
 import { unwrap } from '../../operations/unwrap.ts';
 import { paddingRefusal } from '../../probes/secret-padding.ts';
-import { attempt } from '../../probes/wrap-probe.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from './data-key-mechanisms.ts';
 
@@ -48,7 +48,7 @@ async function mechanismOf(
 }
 
 /** The device must let the data key be rewrapped, and be compared. */
-const dataKeyTemplate = (type: 'aes' | 'generic-secret'): readonly Attribute[] => [
+export const dataKeyTemplate = (type: 'aes' | 'generic-secret'): readonly Attribute[] => [
   ...sessionKeyTemplate(CKO.SECRET_KEY, ckkOf(type) ?? CKK.AES, { PRIVATE: true, SENSITIVE: true, EXTRACTABLE: true }),
   boolAttribute(type === 'aes' ? CKA.ENCRYPT : CKA.SIGN, true),
 ];
@@ -148,7 +148,7 @@ async function requireDigest(token: Token, dataKey: KeyFacts, sha256: string): P
 const CANNOT_DIGEST = 'the device cannot compute the SHA-256 of a key, so leave it out';
 
 /** Throws `mechanism-invalid` if the device would pad the data key. */
-async function requireSameLength(token: Token, mechanism: string, dataKey: Handle): Promise<void> {
+export async function requireSameLength(token: Token, mechanism: string, dataKey: Handle): Promise<void> {
   const wrap = token.abilities.wrap.get(mechanism);
   if (wrap === undefined || wrap.kind === 'rsa-oaep') return;
   const facts = await token.recentFacts(dataKey, 'secret');
@@ -230,13 +230,22 @@ export const checkRewrap = pkcs11Action({
 
 const refusalOf = (
   token: Token,
-  { key: ref, mechanism, direction, allowed, 'earlier-reason': earlierReason }: ArgsOf<typeof CHECK_REWRAP.input>,
+  {
+    key: ref,
+    mechanism,
+    direction,
+    allowed,
+    digests,
+    'earlier-reason': earlierReason,
+  }: ArgsOf<typeof CHECK_REWRAP.input>,
 ): Promise<string> =>
   token.guard('reading', 'test how data keys can be wrapped', async () => {
     if (earlierReason) return earlierReason;
     const facts = await wrappingFacts(token, ref);
     const attributes = allowed === true ? { ...facts.attributes, [direction]: true } : facts.attributes;
-    return (await dataKeyRefusal(token, direction, { ...facts, attributes }, mechanism)) ?? '';
+    const refusal = await dataKeyRefusal(token, direction, { ...facts, attributes }, mechanism);
+    const lacksDigest = digests === true && !token.abilities.canDigestKeys;
+    return refusal ?? (lacksDigest ? `${token.name} cannot compute the SHA-256 of a key for the column sha256` : '');
   });
 
 export const rewrapKey = pkcs11Action({

@@ -1,0 +1,49 @@
+/**
+ * base64 and base64url differ in two characters, which many short values lack. The other rows of the manifest then
+ * show which alphabet the application uses.
+ */
+import { orNull } from '../../errors/or-error.ts';
+import { type DataKeyFile, MAX_KEY_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import { FileNames, listedPath } from '../../storage/file-names.ts';
+import { beginningOf } from './file-form.ts';
+import { readManifest } from './manifest.ts';
+import { originalPath } from './reencrypted-file.ts';
+
+type Alphabet = 'base64' | 'base64url';
+
+export const fitsBothAlphabets = ({ encoding, text = '' }: DataKeyFile): boolean =>
+  encoding === 'base64' && !/[+/]/.test(text);
+
+/** Returns null if the file cannot be read, or holds no data key. The plan reports that for the file itself. */
+export function peekDataKey(path: string): DataKeyFile | null {
+  const head = orNull(() => beginningOf(path, MAX_KEY_BYTES));
+  const file = head && readDataKeyFile(head, head.length, []);
+  return typeof file === 'string' ? null : file;
+}
+
+export class Alphabets {
+  readonly #byKey = new Map<string | undefined, Set<Alphabet>>();
+  readonly #all = new Set<Alphabet>();
+
+  constructor(manifest: string) {
+    const names = new FileNames();
+    for (const { values } of readManifest(manifest).rows) {
+      if (values.path === undefined) continue;
+      const shown = values.encoding ?? shownBy(listedPath(manifest, values.path, names));
+      if (shown !== 'base64' && shown !== 'base64url') continue;
+      this.#all.add(shown);
+      this.#byKey.set(values.key, (this.#byKey.get(values.key) ?? new Set<Alphabet>()).add(shown));
+    }
+  }
+
+  /** Returns the alphabets of the rows with this cell `key`. If these show none, returns those of all rows. */
+  of(key: string | undefined): readonly Alphabet[] {
+    return [...(this.#byKey.get(key) ?? this.#all)];
+  }
+}
+
+/** After a cut-over, only the old version is certainly the work of the application. */
+function shownBy(path: string): string | undefined {
+  const file = peekDataKey(originalPath(path)) ?? peekDataKey(path);
+  return file === null || fitsBothAlphabets(file) ? undefined : file.encoding;
+}
