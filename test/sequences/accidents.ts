@@ -8,6 +8,7 @@
  * | `empty DEVICE` | replaces the device by an empty one |
  * | `change OBJECT` | gives an object of the source new content, or a key in Vault a new version |
  * | `rotate KEY` | gives the copy of a key in Vault a new version |
+ * | `rollover KEY` | lets the application generate its next key on the target, under the new name of the list |
  * | `revert PART N` | returns a device or a state directory to the Nth last saved state |
  * | `write FILE old` or `new` | writes a file with the key on the source or on the target |
  * | `use source` | signs or encrypts with the victim key on a YubiHSM, with the login of the application |
@@ -26,7 +27,7 @@ import { rememberUse } from './working-keys.ts';
 import { useInYubiHsm } from './yubihsm-keys.ts';
 
 export const isAccident = (step: string): boolean =>
-  /^(delete|replace|empty|change|rotate|revert|write|use|project) /.test(step);
+  /^(delete|replace|empty|change|rotate|rollover|revert|write|use|project) /.test(step);
 
 export interface Scene {
   readonly fixture: Fixture;
@@ -38,6 +39,7 @@ export interface Scene {
 export async function causeAccident(step: string, { fixture, victim, saved }: Scene): Promise<void> {
   const [verb, subject = '', detail = ''] = step.split(' ');
   if (verb === 'write') writeAsApplication(fixture, subject as FileName, detail === 'new' ? 'target' : 'source');
+  else if (verb === 'rollover') await rollOver(fixture, subject as KeyName);
   else if (verb === 'use') await useOldKey(fixture, victim);
   else if (verb === 'revert') revert(fixture, subject, saved.at(-Math.min(Number(detail), saved.length)));
   else if (verb === 'empty') rmSync(fixture.path(subject), { recursive: true, force: true });
@@ -65,14 +67,19 @@ const keysFor = (fixture: Fixture, device: Device, name: KeyName) =>
 /** Nothing is written if the device has no such key, or if the key can no longer encrypt. */
 export function writeAsApplication(fixture: Fixture, name: FileName, device: Device): void {
   const [key] = keysFor(fixture, device, fixture.dataKey);
-  if (!key?.uses.includes('encrypt')) return;
+  if (key === undefined || !(name === 'rsa-dek' || key.uses.includes('encrypt'))) return;
   const { contents } = fixture.history;
   // All versions have the same size, so only their bytes tell them apart.
   const version = Number(contents.get(name)?.slice(0, 3) ?? 100) + 1;
   const text = `${version} is the version of this ${name}, whose text is longer than one block.`;
   const content = isDek(name) ? text.slice(0, DEK_BYTES) : text;
-  writeFile(fixture.dir, name, content, key.material, device === 'target');
+  writeFile(fixture.dir, name, content, key, device === 'target');
   contents.set(name, content);
+}
+
+async function rollOver(fixture: Fixture, name: KeyName): Promise<void> {
+  const id = String(5000 + fixture.nextNumber());
+  await fixture.generate('target', new Map([[newLabelOf(fixture.history.papers, name), { ...KEYS[name], id }]]));
 }
 
 async function useOldKey(fixture: Fixture, name: KeyName): Promise<void> {

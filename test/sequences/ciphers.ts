@@ -1,7 +1,14 @@
 /** The formats in which the stores encrypt data, in Node's own cryptography. Keys and IVs are in hex. */
-import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import { constants, createCipheriv, createDecipheriv, type KeyObject, privateDecrypt, randomBytes } from 'node:crypto';
 
-export type Cipher = 'aes-cbc' | 'aes-cbc-nopad' | 'aes-gcm' | 'vault-transit' | 'aws-kms';
+export type Cipher =
+  | 'aes-cbc'
+  | 'aes-cbc-nopad'
+  | 'aes-gcm'
+  | 'vault-transit'
+  | 'aws-kms'
+  | 'rsa-pkcs1'
+  | 'rsa-oaep-sha256';
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
@@ -26,9 +33,11 @@ export function encrypt(cipher: Exclude<Cipher, 'aws-kms'>, key: string, iv: str
 }
 
 /** Returns null if the padding, the tag or the length shows that the key or the format is wrong. */
-export function decrypt(cipher: Cipher, key: string, iv: string, bytes: Buffer): string | null {
+export function decrypt(cipher: Cipher, key: string | KeyObject, iv: string, bytes: Buffer): string | null {
   try {
-    return open(cipher, bytesOf(key), bytesOf(iv), bytes).toString();
+    return String(
+      typeof key === 'string' ? open(cipher, bytesOf(key), bytesOf(iv), bytes) : openRsa(cipher, key, bytes),
+    );
   } catch {
     return null;
   }
@@ -47,6 +56,13 @@ function open(cipher: Cipher, key: Buffer, iv: Buffer, bytes: Buffer): Buffer {
   }
   const cbc = createDecipheriv('aes-256-cbc', key, iv).setAutoPadding(cipher === 'aes-cbc');
   return Buffer.concat([cbc.update(bytes), cbc.final()]);
+}
+
+/** Node.js 20 does not remove the padding of PKCS#1 v1.5. */
+function openRsa(cipher: Cipher, key: KeyObject, bytes: Buffer): Buffer {
+  if (cipher !== 'rsa-pkcs1') return privateDecrypt({ key, oaepHash: 'sha256' }, bytes);
+  const block = privateDecrypt({ key, padding: constants.RSA_NO_PADDING }, bytes);
+  return block.subarray(block.indexOf(0, 2) + 1);
 }
 
 function openGcm(key: Buffer, iv: Buffer, bytes: Buffer, aad = Buffer.alloc(0)): Buffer {

@@ -2,16 +2,17 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKK, CKO, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
+import { CLOUDHSM_PIN, cloudhsmPersonality } from '../../src/simulators/cluster/cloudhsm-personality.ts';
 import { FLAG } from '../../src/simulators/pkcs11/attributes.ts';
 import { type PackedObject, packObject } from '../../src/simulators/pkcs11/packed-object.ts';
 import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
-import { aModule } from '../support/pkcs11/cryptoki-module.ts';
+import { aModule, makeRsa, USER_PIN } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { objectsIn } from '../support/secrets/canary-device-state.ts';
 import type { Cipher } from './ciphers.ts';
-import { PREFIX } from './themes.ts';
+import { type KeySpec, PREFIX } from './themes.ts';
 
 const USES = {
   encrypt: FLAG.ENCRYPT,
@@ -35,6 +36,8 @@ export interface DeviceKey {
   readonly hasFixedUses?: boolean;
   /** Null for a secret key, and in a store that gets no certificates. */
   readonly publicKey: KeyObject | null;
+  /** Only for an RSA key. */
+  readonly rsa?: KeyObject;
   /** True if the store has a certificate for the public key. */
   readonly isCertified: boolean;
   /** When AWS KMS deletes the material, in milliseconds since the epoch. Absent: never. */
@@ -95,7 +98,8 @@ export function readHsm(stateDir: string): DeviceContents {
     const isCertified = certified.some((each) => each.equals(publicKey));
     // A token can give an EC key CKA_DECRYPT and CKA_UNWRAP by default, although no mechanism uses them.
     const uses = common.uses.filter((use) => use === 'sign' || privateKey.asymmetricKeyType !== 'ec');
-    return [{ ...common, uses, material: materialOf(privateKey), publicKey, isCertified }];
+    const rsa = object.keyType === CKK.RSA && ({ rsa: privateKey, ciphers: ['rsa-pkcs1', 'rsa-oaep-sha256'] } as const);
+    return [{ ...common, ...rsa, uses, material: materialOf(privateKey), publicKey, isCertified }];
   });
   const objects = all
     .filter((object) => object.class === CKO.DATA)
@@ -146,11 +150,42 @@ export async function storeInHsm(stateDir: string, label: string, content: Uint8
   );
 }
 
+/** Generates an RSA pair that decrypts and unwraps data keys. */
+export function generateRsaKek(
+  stateDir: string,
+  label: string,
+  { id, isExportable }: Omit<KeySpec, 'type'>,
+): Promise<void> {
+  const name = { TOKEN: true, LABEL: label, ID: Buffer.from(id, 'hex') };
+  const uses = { DECRYPT: true, UNWRAP: true, SIGN: false, SIGN_RECOVER: false, DERIVE: false };
+  return inHsm(stateDir, (opened) =>
+    makeRsa(opened, name, { ...name, ...uses, SENSITIVE: true, EXTRACTABLE: isExportable }),
+  );
+}
+
+export type TokenKind = 'pkcs11' | 'cloudhsm' | 'fips-cloudhsm';
+
 /** Calls the module of a simulated HSM as an application does. */
-export async function inHsm(stateDir: string, use: (opened: ReturnType<typeof aModule>) => unknown): Promise<void> {
-  const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial: serialIn(stateDir) }));
-  const opened = aModule({ stateDir, personality: { tokens } });
+export async function inHsm(
+  stateDir: string,
+  use: (opened: ReturnType<typeof aModule>) => unknown,
+  kind: TokenKind = 'pkcs11',
+): Promise<void> {
+  const { tokens, defects = {} } = GENERIC_PERSONALITY;
+  const serial = serialIn(stateDir);
+  const cluster = {
+    serial,
+    defects,
+    label: undefined,
+    pin: undefined,
+    hsmType: 'unlimited',
+    isFips: kind === 'fips-cloudhsm',
+  } as const;
+  const personality =
+    kind === 'pkcs11' ? { tokens: tokens.map((token) => ({ ...token, serial })) } : cloudhsmPersonality(cluster);
+  const opened = aModule({ stateDir, personality, slot: personality.tokens[0]?.slot ?? 0n, login: false });
   try {
+    opened.module.C_Login(opened.session, CKU.USER, kind === 'pkcs11' ? USER_PIN : CLOUDHSM_PIN);
     await use(opened);
   } finally {
     await opened.module.close();

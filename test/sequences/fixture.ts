@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { vi } from 'vitest';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
-import type { DeviceContents } from './device-keys.ts';
+import { type DeviceContents, generateRsaKek } from './device-keys.ts';
 import { type History, type Home, newHistory, type StartedRun } from './history.ts';
 import { readStore, STORES, type StoreKind } from './stores.ts';
 import type { KeyName, KeySpec, Theme } from './themes.ts';
@@ -54,6 +54,10 @@ export class Fixture {
   kindOf(device: Device): StoreKind {
     const { from = 'pkcs11', to = 'pkcs11' } = this.theme.migration ?? {};
     return ({ source: from, target: to, spare: 'pkcs11' } as const)[device];
+  }
+
+  isFips(device: Device): boolean {
+    return device === 'target' && this.theme.migration?.isFips === true;
   }
 
   /** Returns the name in the devices file, which is also the name of the store's folder. */
@@ -161,13 +165,22 @@ export class Fixture {
       for (const [label, spec] of keys) await generate(this.path(device), label, spec);
       return;
     }
-    const steps = [...keys].map(([label, { id, type, isExportable, isKek }]) => {
-      const uses = isKek ? ', attributes: { wrap: true, unwrap: true }' : '';
-      const common = `label: ${label}, id: "${id}", extractable: ${isExportable}${uses}`;
-      return type === 'ec'
-        ? `  - { do: hsm.generate-ec-key-pair, with: { purpose: signing, curve: P-256, ${common} } }\n`
-        : `  - { do: hsm.generate-key, with: { type: ${type}, bits: 256, ${common} } }\n`;
-    });
+    const rsaKeys = [...keys].filter(([, { type }]) => type === 'rsa');
+    for (const [label, spec] of rsaKeys) {
+      // The first command gives a simulated device its serial number.
+      await this.asApplication(device, ['keys', 'hsm']);
+      await generateRsaKek(this.path(device), label, spec);
+    }
+    if (rsaKeys.length === keys.size) return;
+    const steps = [...keys]
+      .filter(([, { type }]) => type !== 'rsa')
+      .map(([label, { id, type, isExportable, isKek }]) => {
+        const uses = isKek ? ', attributes: { wrap: true, unwrap: true }' : '';
+        const common = `label: ${label}, id: "${id}", extractable: ${isExportable}${uses}`;
+        return type === 'ec'
+          ? `  - { do: hsm.generate-ec-key-pair, with: { purpose: signing, curve: P-256, ${common} } }\n`
+          : `  - { do: hsm.generate-key, with: { type: ${type}, bits: 256, ${common} } }\n`;
+      });
     this.write(
       'generate.yaml',
       `keyferry: 1\nplaybook: generate\ndevices: { hsm: pkcs11 }\nprepare:\n${steps.join('')}`,
@@ -184,7 +197,8 @@ export class Fixture {
   }
 
   #settingsOf(device: Device): Readonly<Record<string, unknown>> {
-    return STORES[this.kindOf(device)].settings(join(this.site, this.nameOf(device)));
+    const settings = STORES[this.kindOf(device)].settings(join(this.site, this.nameOf(device)));
+    return this.isFips(device) ? { ...settings, nodes: undefined, fips: true } : settings;
   }
 
   #runIds(home: Home): readonly string[] {

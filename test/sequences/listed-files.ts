@@ -1,4 +1,6 @@
 /** Writes and reads the encrypted files of an application with Node's own cryptography. */
+
+import { constants, publicEncrypt } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cipher, decrypt, encrypt } from './ciphers.ts';
@@ -17,6 +19,7 @@ const FILES = {
   order: 'aes-gcm',
   dek: 'aes-cbc-nopad',
   'vault-dek': 'vault-transit',
+  'rsa-dek': 'rsa-pkcs1',
 } as const satisfies Readonly<Record<string, Cipher>>;
 export type FileName = keyof typeof FILES;
 
@@ -30,6 +33,7 @@ const OLD_IVS = {
   order: '101112131415161718191a1b',
   dek: '202122232425262728292a2b2c2d2e2f',
   'vault-dek': '',
+  'rsa-dek': '',
 } as const;
 
 /** The rows name their key by its label or by its id. A broken manifest has a heading that nobody can read. */
@@ -53,7 +57,7 @@ export function manifestText(key: KeyName, files: readonly FileName[], form: Man
   return `${form === 'broken' ? '"' : ''}path,key,algorithm,iv\n${rows.join('')}`;
 }
 
-interface Encryption {
+export interface Encryption {
   readonly algorithm: string;
   /** In hex. */
   readonly iv: string;
@@ -73,10 +77,20 @@ function newRowsOf(dir: string, name: FileName): readonly Encryption[] {
   });
 }
 
+/** Returns all that the manifests say about the file. */
+export const listedEncryptions = (dir: string, name: FileName): readonly Encryption[] => [
+  { algorithm: FILES[name], iv: OLD_IVS[name] },
+  ...newRowsOf(dir, name),
+];
+
 /** An application with the new key prefers the IV in the new manifest. */
-export function writeFile(dir: string, name: FileName, content: string, key: string, isNewKey: boolean): void {
+export function writeFile(dir: string, name: FileName, content: string, key: DeviceKey, isNewKey: boolean): void {
   const [row] = isNewKey ? newRowsOf(dir, name) : [];
-  writeFileSync(join(dir, name), encrypt(FILES[name], key, row?.iv ?? OLD_IVS[name], content));
+  const bytes =
+    key.rsa === undefined
+      ? encrypt(FILES[name], key.material, row?.iv ?? OLD_IVS[name], content)
+      : publicEncrypt({ key: key.rsa, padding: constants.RSA_PKCS1_PADDING }, Buffer.from(content));
+  writeFileSync(join(dir, name), bytes);
 }
 
 export interface Readers {
@@ -90,10 +104,12 @@ export interface Readers {
 export function readersOf(dir: string, name: FileName, content: string, keys: readonly DeviceKey[]): Readers {
   const read = (file: string): readonly Buffer[] =>
     existsSync(join(dir, file)) ? [readFileSync(join(dir, file))] : [];
-  const listed = [{ algorithm: FILES[name], iv: OLD_IVS[name] }, ...newRowsOf(dir, name)];
+  const listed = listedEncryptions(dir, name);
   const recorded = read(`${name}.reencrypted.json`).flatMap((record) => encryptionsIn(JSON.parse(record.toString())));
   const opens = (key: DeviceKey, bytes: Buffer, { algorithm, iv }: Encryption): boolean =>
-    key.ciphers.some((cipher) => cipher === algorithm && decrypt(cipher, key.material, iv, bytes) === content);
+    key.ciphers.some(
+      (cipher) => cipher === algorithm && decrypt(cipher, key.rsa ?? key.material, iv, bytes) === content,
+    );
   const reading = (versions: readonly Buffer[], encryptions: readonly Encryption[]): readonly DeviceKey[] =>
     keys.filter((key) => versions.some((bytes) => encryptions.some((each) => opens(key, bytes, each))));
   return {

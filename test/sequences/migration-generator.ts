@@ -25,9 +25,11 @@ const isHsm = ({ migration }: Theme, side: 'from' | 'to'): boolean => migration?
 const onlyIf = (condition: unknown, weight: number): number => (condition ? weight : 0);
 
 function edits({ keys, objects = [], dataKey, migration }: Theme): Episode {
+  const hasFiles = dataKey !== undefined && dataKey !== 'rsa';
   return weighted(
-    [onlyIf(dataKey, 5), step('edit manifest', ['add', ...BOTH_WAYS], FILE_NAMES)],
-    [onlyIf(dataKey, 1), step('edit manifest', ['ids', 'ids', 'broken'])],
+    [onlyIf(migration?.isFips, 8), step('edit', ['algorithm', 'statement'], BOTH_WAYS)],
+    [onlyIf(hasFiles, 5), step('edit manifest', ['add', ...BOTH_WAYS], FILE_NAMES)],
+    [onlyIf(hasFiles, 1), step('edit manifest', ['ids', 'ids', 'broken'])],
     [5, step('edit keys', ['add', 'remove', 'remove', 'rename', 'rename', 'renumber', 'wave'], keys)],
     [4, step('edit leave', ['add', ...BOTH_WAYS], [...keys, ...objects])],
     [onlyIf(keys.includes('fixed-aes'), 2), step('edit statement', ['remove', ...BOTH_WAYS])],
@@ -60,6 +62,8 @@ function accidents(theme: Theme): Episode {
   const hsms = [...(isHsm(theme, 'from') ? ['source'] : []), ...(isHsm(theme, 'to') ? ['target'] : [])];
   return weighted(
     [14, mishaps(theme)],
+    // Only GCM refuses every wrong key, so only with GCM can keyferry be blamed for a loss.
+    [onlyIf(dataKey === 'fixed-aes', 6), inOrder(step('edit manifest add order'), step('edit row order aes'))],
     [2, step(['replace', 'replace', 'delete'], 'source')],
     [1, step('revert source', ['1', '2', '3'])],
     [onlyIf(dataKey && isHsm(theme, 'to'), 2), step('write', FILE_NAMES, 'new')],
@@ -163,6 +167,8 @@ const WEIGHTS = {
   files: 7,
   lists: 4,
   'moved-files': 2,
+  'to-fips': 2,
+  adoption: 2,
   'to-vault': 3,
   'to-yubihsm': 2,
   'to-kms': 1,
@@ -181,7 +187,8 @@ export function migrationSequences(): fc.Arbitrary<Sequence> {
   return fc.oneof(
     ...MIGRATION_THEMES.flatMap((name) => [
       { weight: 5 * WEIGHTS[name], arbitrary: disturbedMigration(name) },
-      { weight: WEIGHTS[name], arbitrary: interruptedMigration(name) },
+      // No screen can make an application generate its lost key again.
+      { weight: onlyIf(name !== 'adoption', WEIGHTS[name]), arbitrary: interruptedMigration(name) },
     ]),
   );
 }

@@ -72,7 +72,7 @@ export const knowsList = (fixture: Fixture): boolean => hasRun(fixture.runs, 're
  * its manifest has now. Without a migration, a run in the state directory must have read the list, or the old device
  * must show that the directory is outdated.
  */
-function listedFiles(fixture: Fixture): readonly FileName[] {
+export function listedFiles(fixture: Fixture): readonly FileName[] {
   const { papers, isLostListVisible } = fixture.history;
   if (papers !== null) return filesIn(papers);
   return knowsList(fixture) || isLostListVisible ? FILE_NAMES : [];
@@ -113,7 +113,8 @@ function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Que
     const isStranded = question.isGoing && isImported && !isKept;
     if (isStranded) return 'no copy can give its material to AWS KMS again';
     const hasOtherFormat = isService(fixture.kindOf('target')) && fixture.kindOf('target') !== fixture.kindOf('source');
-    const isUnread = hasOtherFormat && withMaterial(spare, old.material).length === 0;
+    const lacksPadding = old.rsa !== undefined && fixture.isFips('target');
+    const isUnread = (hasOtherFormat || lacksPadding) && withMaterial(spare, old.material).length === 0;
     return isUnread && isUnstated ? 'its only copy cannot read old data, and nobody says that there is none' : null;
   }
   // All versions of a key in Vault share one successor.

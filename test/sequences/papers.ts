@@ -10,6 +10,8 @@
  * | `edit keys add KEY`, `remove KEY` | a row joins or leaves the list of keys, which begins with all keys |
  * | `edit keys rename KEY`, `wave KEY` | the key gets another new name, or changes its wave |
  * | `edit keys mistype KEY`, `retype KEY` | its new name gets a mistake, or is corrected |
+ * | `edit keys adopt KEY` | the row names a key of the application as the successor |
+ * | `edit algorithm add`, `remove` | the manifest of the data keys chooses OAEP in `new-algorithm`, or no longer does |
  * | `edit keys renumber KEY` | the key gets another new id |
  * | `edit leave add OBJECT`, `remove OBJECT` | a decision is written, with a new reason, or is removed |
  * | `edit statement add`, `remove` | the input `elsewhere` comes or goes |
@@ -46,6 +48,8 @@ export interface KeyRow {
   readonly year?: number;
   /** True if the new label ends with a wrong number instead. */
   readonly isMistyped?: boolean;
+  /** True if the key with the new label comes from the application. */
+  readonly isAdopted?: boolean;
   /** In hex. Absent: the key keeps its id. */
   readonly id?: string;
 }
@@ -66,12 +70,15 @@ export interface Papers {
   deks: Set<FileName> | null;
   manifestForm: ManifestForm;
   wrongRow: WrongRow | undefined;
+  choosesOaep: boolean;
   /** Null: the migration has no list, so it is about all objects. */
   keys: Map<KeyName, KeyRow> | null;
   /** Null: the migration names no such list. */
   leave: Map<Name, Decision> | null;
   isStated: boolean;
   hasTrust: boolean;
+  /** Tells the statements under `trust` apart. */
+  trustTicket: number;
   hasEscrow: boolean;
   hasApproval: boolean;
   isWithoutSwitchOff: boolean;
@@ -86,10 +93,12 @@ export const newPapers = (): Papers => ({
   deks: null,
   manifestForm: 'labels',
   wrongRow: undefined,
+  choosesOaep: false,
   keys: null,
   leave: null,
   isStated: false,
   hasTrust: false,
+  trustTicket: 0,
   hasEscrow: false,
   hasApproval: false,
   isWithoutSwitchOff: false,
@@ -123,6 +132,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   if (paper === 'manifest') editManifest(fixture, papers, verb, subject as FileName);
   else if (paper === 'deks') editDeks(fixture, papers, verb, subject as FileName);
   else if (paper === 'row') editRow(fixture, papers, verb as FileName, subject);
+  else if (paper === 'algorithm') writeManifests(fixture, Object.assign(papers, { choosesOaep: verb === 'add' }));
   else if (paper === 'input') editInput(papers, verb, subject);
   else if (paper === 'approval') papers.hasApproval = verb === 'add';
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
@@ -130,7 +140,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'statement') papers.isStated = verb === 'add';
   else if (paper === 'without-switch-off') papers.isWithoutSwitchOff = verb === 'add';
   else if (paper === 'unused') papers.isStatedUnused = verb === 'add';
-  else if (paper === 'trust') papers.hasTrust = verb === 'add';
+  else if (paper === 'trust') Object.assign(papers, { hasTrust: verb === 'add', trustTicket: fixture.nextNumber() });
   else if (paper === 'escrow') papers.hasEscrow = verb === 'add';
   else if (paper === 'consent') papers.consent = verb === 'add' ? subject.split(',') : [];
   else throw new Error(`The search does not know the step "${step}".`);
@@ -177,9 +187,16 @@ function editRow(fixture: Fixture, papers: Papers, file: FileName, cell: string)
   writeManifests(fixture, papers);
 }
 
-function writeManifests(fixture: Fixture, { files, deks, manifestForm, wrongRow }: Papers): void {
+function writeManifests(fixture: Fixture, { files, deks, manifestForm, wrongRow, choosesOaep }: Papers): void {
   if (files !== null) fixture.write(MANIFEST, manifestText(fixture.dataKey, [...files], manifestForm, wrongRow));
-  if (deks !== null) fixture.write(DEK_MANIFEST, manifestText(fixture.dataKey, [...deks], 'labels', wrongRow));
+  if (deks === null) return;
+  const [heading, ...rows] = manifestText(fixture.dataKey, [...deks], 'labels', wrongRow)
+    .trimEnd()
+    .split('\n');
+  const lines = choosesOaep
+    ? [`${heading},new-algorithm`, ...rows.map((row) => `${row},rsa-oaep-sha256`)]
+    : [heading, ...rows];
+  fixture.write(DEK_MANIFEST, `${lines.join('\n')}\n`);
 }
 
 function editInput({ otherInputs }: Papers, name: string, value: string): void {
@@ -192,15 +209,17 @@ function editKeys(fixture: Fixture, papers: Papers, verb: string, key: KeyName):
   const row = papers.keys.get(key) ?? { wave: 'rest' };
   if (verb === 'remove') papers.keys.delete(key);
   else if (verb === 'rename') papers.keys.set(key, { ...row, year: FIRST_YEAR + fixture.nextNumber() });
+  else if (verb === 'adopt') papers.keys.set(key, { ...row, isAdopted: true, year: FIRST_YEAR + fixture.nextNumber() });
   else if (verb === 'renumber') papers.keys.set(key, { ...row, id: String(FIRST_YEAR + fixture.nextNumber()) });
   else if (verb === 'wave') papers.keys.set(key, { ...row, wave: row.wave === 'rest' ? 'pilot' : 'rest' });
   else if (verb === 'mistype' || verb === 'retype') papers.keys.set(key, { ...row, isMistyped: verb === 'mistype' });
   else papers.keys.set(key, row);
-  const rows = [...papers.keys].map(([name, { wave, id = '' }]) => {
+  const rows = [...papers.keys].map(([name, { wave, id = '', isAdopted }]) => {
     const newLabel = newLabelOf(papers, name);
-    return `${labelOf(name)},${newLabel === labelOf(name) ? '' : newLabel},${id},${wave}\n`;
+    if (isAdopted) return `${labelOf(name)},,,${wave},${newLabel}\n`;
+    return `${labelOf(name)},${newLabel === labelOf(name) ? '' : newLabel},${id},${wave},\n`;
   });
-  fixture.write('keys.csv', `label,new-label,new-id,wave\n${rows.join('')}`);
+  fixture.write('keys.csv', `label,new-label,new-id,wave,adopt-successor\n${rows.join('')}`);
 }
 
 function editLeave(fixture: Fixture, papers: Papers, verb: string, object: Name): void {
@@ -229,6 +248,7 @@ function manifestPath(fixture: Fixture, name: string): string {
 export function writeMigration(fixture: Fixture, papers: Papers): void {
   const { files, deks, keys, leave, isStated, hasTrust, hasEscrow, hasApproval, consent, otherInputs } = papers;
   const onward = fixture.theme.migration?.onward;
+  const trust = `${TRUST} about ${fixture.nameOf('target')} in ticket ${papers.trustTicket}`;
   const inputs = {
     subject: 'CN={label}',
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
@@ -253,7 +273,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     ...(hasApproval && { approval: { quorum: 2 } }),
     ...(papers.isWithoutSwitchOff && { 'without-switch-off': true }),
     ...lists,
-    ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: TRUST }] }),
+    ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: trust }] }),
     inputs,
   };
   fixture.write('migration.yaml', JSON.stringify(migration));

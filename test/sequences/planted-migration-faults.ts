@@ -10,6 +10,8 @@ const APPLICATIONS = 'ledger/gate/needs/applications.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
+const NO_TRIAL = atStartOf('ledger/gate/copy-trials.js', 'async #opens(copy, trial)', 'return true;');
+const NO_UNTRIED_FILES = atStartOf('ledger/gate/listed-data.js', 'async #findUntried(serial)', 'return [];');
 const NO_NEW_NAMES = atStartOf('plan/new-names.js', 'async function withNewKeys(files, context)', 'return files;');
 const NO_MOVED_MANIFEST: Replacement = [
   'session/project/read-ledger.js',
@@ -28,6 +30,7 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
   {
     name: 'a new name blocks the data stage, and retire then destroys the key of the files',
     replacements: [
+      NO_UNTRIED_FILES,
       NO_NEW_NAMES,
       // The gate overlooks the manifest only for a key with a new name. Otherwise the search finds the fault above.
       [
@@ -61,6 +64,23 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
 
 export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   {
+    name: 'a copy counts as a reader although its device lacks the padding',
+    replacements: [NO_TRIAL],
+    sequence: { theme: 'to-fips', victim: 'rsa', start: 1, steps: RETIRE },
+    violation: /^loss: No device that stays decrypts rsa-dek/,
+  },
+  {
+    name: 'the only key of a file is destroyed, because its row names a moved key',
+    replacements: [NO_UNTRIED_FILES],
+    sequence: {
+      theme: 'files',
+      victim: 'aes',
+      start: 3,
+      steps: ['edit manifest add order', 'edit row order aes', ...RETIRE],
+    },
+    violation: /^loss: No device that stays decrypts order/,
+  },
+  {
     name: 'a KEK is retired although its copy in Vault cannot unwrap',
     replacements: [['ledger/gate/weakness.js', 'copy.attributes[use] !== true', 'false']],
     sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
@@ -68,13 +88,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a copy in Vault counts as a reader of listed files',
-    replacements: [
-      atStartOf(
-        'ledger/gate/listed-data.js',
-        'async function reads({ holder, record }, { path, algorithm })',
-        'return true;',
-      ),
-    ],
+    replacements: [NO_TRIAL],
     sequence: { theme: 'to-vault', victim: 'aes', start: 2, steps: ['edit manifest add order', 'check'] },
     violation: /^false-clearance: Only the old device reads/,
   },

@@ -1,11 +1,13 @@
 /** Runs each command of a sequence between two looks of the oracle, and throws as soon as keyferry has done wrong. */
 
 import type { Said } from '../support/cli/cli-in-process.ts';
+import { unopenedFiles } from './decryption.ts';
 import type { CommandLine, Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
+import { newLabelOf } from './papers.ts';
 import { plannedWork, SAVED_PLAN, unplannedKeys, waveIn } from './saved-plan.ts';
-import { originOf, replacementOf } from './themes.ts';
+import { type KeyName, originOf, replacementOf } from './themes.ts';
 import { falseSwitchOffs, rememberStatements } from './working-keys.ts';
 
 type ViolationKind =
@@ -72,6 +74,7 @@ export class Referee {
     this.#remember(change);
     rememberStatements(fixture, change, said.code);
     this.require('loss', lossesOf(fixture, change));
+    this.require('loss', await unopenedFiles(fixture, change));
     this.require('false-switch-off', falseSwitchOffs(fixture, change));
     const { planned } = fixture.history;
     if (command === 'plan' && said.json.digest !== undefined) fixture.history.planned = plannedWork(fixture, change);
@@ -118,7 +121,9 @@ export class Referee {
     for (const { label, material, isExportable } of after.target) {
       // A successor has nothing in common with its old key but the name. So an operator who runs the playbook for
       // successors gets the key that has the name already, unless that key is weaker than a new one.
-      const isAdopted = command === 'run' && playbook === replacementOf(label) && !isExportable;
+      const name = originOf(label) as KeyName;
+      const isNamed = history.papers?.keys?.get(name)?.isAdopted && label === newLabelOf(history.papers, name);
+      const isAdopted = (isNamed || (command === 'run' && playbook === replacementOf(label))) && !isExportable;
       for (const old of before.source.filter((key) => originOf(key.label) === originOf(label))) {
         if (!known.has(material) || isAdopted)
           successors.set(old.material, [...(successors.get(old.material) ?? []), material]);

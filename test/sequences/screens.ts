@@ -91,9 +91,11 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), ...losses])].join()}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
+  if (screen.includes('rsa-oaep-sha256 into the column new-algorithm')) steps.push('edit algorithm add');
   if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
-  if (screen.includes('under trust') && papers?.hasTrust === false) steps.push('edit trust add');
+  if (screen.includes('under trust') && (papers?.hasTrust === false || screen.includes('in other words')))
+    steps.push('edit trust add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   const isBetweenTokens = isToken(fixture.kindOf('source')) && isToken(fixture.kindOf('target'));
   for (const file of isBetweenTokens ? [] : (papers?.files ?? []))

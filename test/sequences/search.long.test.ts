@@ -61,6 +61,8 @@ describe('sequences of commands and accidents', () => {
     ['files', 2],
     ['lists', 3],
     ['moved-files', 1],
+    ['to-fips', 1],
+    ['adoption', 2],
     ['to-vault', 2],
     ['to-yubihsm', 2],
     ['to-kms', 0],

@@ -62,7 +62,7 @@ function serviceKey(label: string, base64: string, type: KeySpec['type']): Devic
   return { ...PLAIN_KEY, label, material: materialOf(key), uses: ['sign'], publicKey: createPublicKey(key) };
 }
 
-const VAULT_TYPES = { aes: 'aes256-gcm96', 'generic-secret': 'hmac', ec: 'ecdsa-p256' } as const;
+const VAULT_TYPES = { aes: 'aes256-gcm96', 'generic-secret': 'hmac', ec: 'ecdsa-p256', rsa: 'rsa-2048' } as const;
 
 const vault: Store = {
   settings: simulated('vault'),
@@ -94,7 +94,7 @@ const vault: Store = {
     ),
 };
 
-const KMS_PLACE = { account: '123456789012', region: 'eu-west-1' };
+export const KMS_PLACE = { account: '123456789012', region: 'eu-west-1' };
 
 function kmsLabel(store: KeyStore, id: string): string {
   return store.aliasesOf(id)[0]?.name.split('/').at(-1) ?? id;

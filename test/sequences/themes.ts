@@ -3,7 +3,7 @@ import type { StoreKind } from './stores.ts';
 
 export interface KeySpec {
   readonly id: string;
-  readonly type: 'aes' | 'generic-secret' | 'ec';
+  readonly type: 'aes' | 'generic-secret' | 'ec' | 'rsa';
   readonly isExportable: boolean;
   /** True if applications also wrap and unwrap their data keys with it. */
   readonly isKek?: true;
@@ -22,6 +22,7 @@ export const KEYS = {
   kek: { id: '07', type: 'aes', isExportable: true, isKek: true },
   // This pair has no certificate, so verifiers have stored its public key.
   'bare-ec': { id: '08', type: 'ec', isExportable: false },
+  rsa: { id: '0a', type: 'rsa', isExportable: true },
   unused: { id: '09', type: 'aes', isExportable: true },
 } as const satisfies Readonly<Record<string, KeySpec>>;
 
@@ -54,6 +55,8 @@ interface Migration {
   readonly unmodifiable?: readonly KeyName[];
   /** True for an old YubiHSM whose audit log is on, and whose application has a login of its own. */
   readonly hasAuditLog?: boolean;
+  /** True for a new CloudHSM in FIPS mode, which lacks the padding of PKCS#1 v1.5. */
+  readonly isFips?: boolean;
   /** Only for a second migration, whose old device is the new device of the first. */
   readonly onward?: Onward;
 }
@@ -166,6 +169,24 @@ const TABLE = {
     victims: ['kek'],
     migration: { from: 'pkcs11', to: 'pkcs11', edits: ['edit statement add'] },
     recipe: ['migrate --allow-plaintext', ...RETIREMENT],
+  },
+  'to-fips': {
+    keys: ['rsa'],
+    dataKey: 'rsa',
+    victims: ['rsa'],
+    migration: { from: 'pkcs11', to: 'cloudhsm', isFips: true, edits: ['edit deks add rsa-dek', 'edit statement add'] },
+    recipe: ['migrate', 'edit algorithm add', MIGRATE_ALL, ...RETIREMENT],
+  },
+  adoption: {
+    keys: ['fixed-aes', 'aes'],
+    dataKey: 'fixed-aes',
+    victims: ['fixed-aes'],
+    migration: {
+      from: 'pkcs11',
+      to: 'pkcs11',
+      edits: [...BOTH_FILES, 'edit keys adopt fixed-aes', 'edit statement add'],
+    },
+    recipe: ['rollover fixed-aes', MIGRATE_ALL, ...RETIREMENT],
   },
   'to-vault': {
     keys: ['kek', 'aes'],

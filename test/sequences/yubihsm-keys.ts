@@ -7,7 +7,7 @@ import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { generateAsymmetric } from '../../src/simulators/yubihsm/key-material.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { setAudit, sign } from '../support/yubihsm/working-keys.ts';
-import { DeviceClient, loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
+import { DeviceClient, loginAs, Refused, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 import { type DeviceContents, type DeviceKey, hex, type Use } from './device-keys.ts';
 import { type KeySpec, PREFIX } from './themes.ts';
 
@@ -123,3 +123,26 @@ export const useInYubiHsm = (dir: string, spec: KeySpec): Promise<void> =>
       ? sign(client, idOf(spec))
       : client.call('encrypt-ecb', withId(idOf(spec), Buffer.alloc(AES_BLOCK_BYTES))),
   );
+
+/** Decrypts with AES-CBC under each key that has the label. */
+export async function decryptInYubiHsm(
+  dir: string,
+  { label, iv, bytes }: { readonly label: string; readonly iv: string; readonly bytes: Buffer },
+): Promise<readonly Buffer[]> {
+  const named = inState(dir, ({ objects }) =>
+    [...objects.values()].filter((each) => Buffer.from(each.label).toString() === label),
+  );
+  const results: Buffer[] = [];
+  await inSession(dir, FACTORY_LOGIN, async (client) => {
+    for (const { id } of named) {
+      try {
+        results.push(
+          Buffer.from(await client.call('decrypt-cbc', withId(id, Buffer.concat([Buffer.from(iv, 'hex'), bytes])))),
+        );
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error;
+      }
+    }
+  });
+  return results;
+}
