@@ -387,12 +387,13 @@ export async function previewEach(
     const notDone = `${step.target}.${step.action} has not been done`;
     await previewStep(step, drafts.filter(isOpen), context, (draft, findings) => {
       // If the device cannot store a certificate, a migration goes on, because the check reads the certificate from its
-      // file.
-      const unstored =
-        step.spec.role?.kind === 'certify' &&
-        context.migration !== undefined &&
-        findings.find(({ cause }) => cause === 'lost-certificates');
-      if (unstored) return conclude(draft, 'duplicate', unstored.reason);
+      // file. Only a key that has not moved yet needs the operator's consent to that.
+      const isCertifying = step.spec.role?.kind === 'certify';
+      const isLeftToCheck = context.migration !== undefined && (isCertifying || draft.there !== null);
+      const unstored = isLeftToCheck && findings.find(({ cause }) => cause === 'lost-certificates');
+      if (unstored && isCertifying) return conclude(draft, 'duplicate', unstored.reason);
+      // A run for the rest of such a key would fail at this step.
+      if (unstored && draft.missing.length === 0) return;
       for (const finding of findings) if (isOpen(draft)) decide(draft, finding, step, context.playbook);
       if (confirmsUncompared(step, draft, context.playbook)) block(draft, UNCOMPARED);
       if (makesCopy(step, context.playbook) && !findings.some(({ level }) => level === 'duplicate')) {

@@ -181,14 +181,15 @@ test('the survey sees the certificate of an exportable successor', async () => {
     'id: web, do: source.generate-ec-key-pair, with: { curve: P-256, label: web, id: "0200" }',
     'do: source.request-certificate, with: { key: "${{ steps.web.private_key }}", path: old.csr, subject: CN=web }',
   ]);
-  fixture.write('web.pem', new CertificateAuthority(join(fixture.dir, 'first')).issue(join(fixture.dir, 'old.csr')));
+  const authority = new CertificateAuthority(join(fixture.dir, 'first'));
+  fixture.write('web.pem', authority.issue(join(fixture.dir, 'old.csr')));
   await fixture.json(0, 'run', 'store-certificates', '--device', 'target=source', '-i', 'files=web.pem', '--yes');
   fixture.describe(`inputs: { ${STATED}, extractable: true }`);
   const survey = async (): Promise<string> =>
     JSON.stringify(await fixture.json(0, 'survey', 'source', '--to', 'target'));
   await fixture.migrate(4);
   expect(await survey()).toContain('without a certificate');
-  fixture.certify();
+  fixture.write('certificates/web.pem', authority.issue(join(fixture.dir, 'requests/web.csr')));
   await fixture.migrate(0);
   expect(await survey()).not.toContain('without a certificate');
 });

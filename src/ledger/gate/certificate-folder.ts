@@ -137,8 +137,9 @@ export class CertificateFolder {
     const like = refOn(from, { ...old, fingerprint: null });
     const certificates = await certificatesOfKey(from, like);
     if (isKind(to.settings, 'kms')) return certificates;
-    if (!isKind(to.settings, 'key-target')) return null;
-    const [findings = []] = isKind(to.settings, 'vault')
+    const isVault = isKind(to.settings, 'vault');
+    if (!isVault && !isKind(to.settings, 'key-target')) return null;
+    const [findings = []] = isVault
       ? await to.device.preview('set-certificates', [{ certificates, key: notYet('key') }], null)
       : await to.device.preview('import-certificates', [{ certificates, like }], null);
     return findings.some(isLost) ? certificates : null;
