@@ -23,7 +23,11 @@ export function extendedAttributes(): Promise<ExtendedAttributes | null> {
 }
 
 function bind(koffi: typeof Koffi): ExtendedAttributes {
-  configureKoffi(koffi);
+  try {
+    configureKoffi(koffi);
+  } catch {
+    // The program that embeds keyferry has used koffi already. The calls below work with any settings.
+  }
   const library = koffi.load(null);
   const list = library.func('long flistxattr(int, void *, size_t)');
   const get = library.func('long fgetxattr(int, const void *, void *, size_t)');
