@@ -2,6 +2,7 @@
 import type { CaseOptions, CaseResult } from './case.ts';
 import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
+import { dataKeyCases, dataKeyGrowthCases } from './data-key-cases.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { fiveKeysCases } from './five-keys-cases.ts';
 import { kmsQuotaCases } from './kms-quota-cases.ts';
@@ -71,6 +72,16 @@ export const CASES: Readonly<Record<string, Case>> = {
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   reencryption: (base, { isQuick }) =>
     reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
+  'data-keys': async (base, { isQuick, keys, baseline }) =>
+    dataKeyCases({
+      ...base,
+      module: meteredModule(base.dir),
+      baseline,
+      keys: keys ?? (isQuick ? 20 : 2_000),
+      rounds: isQuick ? 1 : 3,
+    }),
+  'data-keys-memory': async (base, { isQuick, keys }) =>
+    dataKeyGrowthCases({ ...base, module: meteredModule(base.dir), keys: keys ?? (isQuick ? 5 : 2_000), rounds: 1 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),
