@@ -13,7 +13,7 @@ const IN_ONE_PROCESS = [
   'integration/**/{lost-successor,new-manifest,result-proofs,routes,runbook,runbook-people}',
   'recovery/{retire-keys,retirement-dead-ends,split-wrap-roles}',
   'gate/{explain,what-stays}',
-  'playbook-runs',
+  '{playbook-runs,playbooks/true-plans}',
   'cli/{bad-input,bad-plan,check-decisions,inventory-files}',
   '{conformance/kms,integration/migration/contracts,library/faulty-adapter,stored/release-c665038d}',
   'unit/{adapters/kms/create-key,adapters/yubihsm/actions/{clear-keys,wrapping},plan/{package-names,workbooks}}',

@@ -3,7 +3,7 @@
  *
  * @packageDocumentation
  */
-export type { ActionSpec } from './device/action-spec.ts';
+export type { ActionSpec, PredictedEffect } from './device/action-spec.ts';
 export type { Capabilities, Finding } from './device/adapter.ts';
 export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/action.ts';
 export { STORE_CERTIFICATE } from './device/kit/successor-contract.ts';

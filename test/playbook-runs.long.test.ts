@@ -40,7 +40,7 @@ import {
   withTokens,
   withVaults,
 } from './support/playbooks/playbook-fixture.ts';
-import { RUNS_ON_CLUSTER } from './support/playbooks/playbook-runs.ts';
+import { DELETING_WRAPPING_PAIR, RUNS_ON_CLUSTER, withWrappingPair } from './support/playbooks/playbook-runs.ts';
 import { errorOf } from './support/secrets/canary-refusals.ts';
 
 /** Eight keys, two of which are not extractable. After the run, the target has the six others and nothing more. */
@@ -647,6 +647,11 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     expect(summary).toMatchObject({ total: 3, migrated: 3 });
     expect(readdirSync(join(fixture.dir, 'keys'))).toEqual([]);
     expect(await fixture.keys('cluster')).toHaveLength(3);
+  },
+  'delete-wrapping-key.yaml': async (fixture) => {
+    await withWrappingPair(fixture);
+    await fixture.json('run', 'delete-wrapping-key.yaml', '--yes', ...DELETING_WRAPPING_PAIR);
+    expect(await fixture.keys('target')).toEqual([]);
   },
   'share-keys.yaml': async (fixture) => {
     await withKeyToShare(fixture);

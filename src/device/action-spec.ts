@@ -52,6 +52,17 @@ export const FACTS = {
 } as const;
 export type Fact = keyof typeof FACTS;
 
+/** One thing that a call will do, for the plan. */
+export interface PredictedEffect {
+  readonly fate: 'created' | 'changed' | 'destroyed';
+  /** A noun in the singular, such as `alias`. `file` means a file on this computer, and no object of the device. */
+  readonly what: string;
+  /** The label, name or path. Absent if only the run can know it. */
+  readonly name?: string | undefined;
+  /** For a change: a short sentence that describes it, like the summary of an action. */
+  readonly how?: string | undefined;
+}
+
 export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly name: string;
   readonly summary: string;
@@ -84,6 +95,16 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    */
   readonly undo?: readonly UndoCall[];
   readonly pointOfNoReturn?: boolean;
+  /**
+   * Says what a call will create, change or destroy. `args` lacks the arguments that only the run will know, and
+   * `isMissing` is true if the preview has a finding of that level. Without this function, a plan expects that the
+   * action creates the keys that `undo` deletes, or that it changes or destroys its argument `key`. For an action of
+   * an external adapter that is in no contract, the plan then says that it predicts nothing.
+   */
+  readonly predict?: (
+    args: Readonly<Record<string, unknown>>,
+    preview: { readonly isMissing: boolean },
+  ) => readonly PredictedEffect[];
   /** There is no default: an action that declares nothing changes nothing in the ledger. */
   readonly establishes?: Fact;
   /** True if the action says that its device has a copy or a successor of the key. The gate then asks for proof. */

@@ -5,6 +5,7 @@
 import type { Expectation, Outputs } from '../device/adapter.ts';
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
+import type { Locator } from '../keys/key-record.ts';
 
 export type EntryScope = 'prepare' | 'canary' | 'each' | 'after-each' | 'undo' | 'finally';
 
@@ -138,11 +139,24 @@ export type Entry =
     }
   | { readonly kind: 'check'; readonly name: string; readonly result: 'passed' | 'failed'; readonly detail: unknown }
   /** `reason` is null if a later attempt deleted the object. */
-  | { readonly kind: 'leftover'; readonly device: string; readonly object: string; readonly reason: string | null }
+  | {
+      readonly kind: 'leftover';
+      readonly device: string;
+      readonly object: string;
+      readonly reason: string | null;
+      readonly wrappingKey?: LeftWrappingKey;
+    }
   | { readonly kind: 'cancel'; readonly by: string }
   | ({ readonly kind: 'approval'; readonly generation: number; readonly step: string } & ApprovalEvent)
   /** `keyferry retry` made the items in these states pending again, in a new generation. */
   | { readonly kind: 'reset'; readonly generation: number; readonly states: readonly ItemState[] };
+
+/** A wrapping key that the playbook has created and not deleted. */
+export interface LeftWrappingKey {
+  readonly locator: Locator;
+  /** The arguments of `keyferry` that delete the key, or null if no playbook of keyferry can. */
+  readonly command: string | null;
+}
 
 /** The model and firmware that a device reported when a process began to work on the run. */
 export interface DeviceModel {

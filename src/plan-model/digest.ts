@@ -18,12 +18,14 @@ export const listedRecord = (record: KeyRecord): KeyRecord =>
 
 /**
  * Changes an item that was just read from a file or a journal, so that it shares the texts of its key with all other
- * records, and its notes with the item before it.
+ * records, and its notes and effects with the item before it.
  */
 export function compactItem(item: PlanItem, previous: PlanItem | undefined): PlanItem {
   const { source } = item;
   if (source.kind === 'key') Object.assign(source, { record: compactRecord(source.record) });
   if (source.kind === 'key' && source.mechanism) Object.assign(source, { mechanism: sharedText(source.mechanism) });
+  if (item.effects !== undefined && isDeepStrictEqual(previous?.effects, item.effects))
+    Object.assign(item, { effects: previous?.effects });
   return Object.assign(item, {
     key: onlyCopy(item.key),
     label: onlyCopy(item.label),
@@ -49,6 +51,7 @@ export function itemLine(item: PlanItem): string {
     successor: item.successor,
     successorType: item.successorType,
     successorName: item.successorName,
+    effects: item.effects,
     source:
       item.source.kind === 'key'
         ? {
@@ -131,6 +134,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     workingKeys: head.workingKeys,
     grounds: head.grounds,
     differences: head.differences,
+    effects: head.effects,
     keyList: head.keyList,
     mechanisms: head.mechanisms,
     canaryMechanisms: head.canaryMechanisms,

@@ -10,6 +10,7 @@ import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
+import type { CountedEffect, ItemEffect } from './effects.ts';
 import type { Listing } from './key-list.ts';
 import { releaseField } from './release-field.ts';
 import { trialSentences } from './trial-sentences.ts';
@@ -57,6 +58,8 @@ export interface PlanItem {
   readonly successorType?: KeyRecord['type'];
   /** The id and the label (hex) of that successor, if its device has not named it as the plan would. */
   readonly successorName?: Pick<KeyRecord['locator'], 'id' | 'label'>;
+  /** What the run does for an item that moves. Absent in plans of earlier releases. */
+  readonly effects?: readonly ItemEffect[];
   readonly source:
     | (Listing & {
         readonly kind: 'key';
@@ -222,6 +225,8 @@ export interface PlanHead {
   readonly grounds?: readonly string[];
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
   readonly differences?: readonly CountedDifference[];
+  /** What the run will create, change and destroy. Absent in plans of earlier releases. */
+  readonly effects?: readonly CountedEffect[];
   readonly version: string;
   readonly createdAt: string;
   /**

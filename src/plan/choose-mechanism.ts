@@ -12,6 +12,7 @@ import type { PlanHead, PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms, isAuto } from '../playbook/auto-mechanism.ts';
 import { type CanaryKind, canaryKindOf, canaryName, ownCanaryName } from '../playbook/canary-kinds.ts';
 import type { Scope } from '../playbook/model.ts';
+import { comparedCopy } from './comparisons.ts';
 import { namedSteps } from './preview-arguments.ts';
 import { isDeletedAgain, type WrappingSteps } from './routes.ts';
 import { hasTrials, type Trying } from './trials.ts';
@@ -200,7 +201,8 @@ const isOnlyListed = (mechanism: string, { devices }: Trying): boolean =>
  */
 function isFitForWeak(scope: Scope, { playbook, routes }: Trying): boolean {
   const { each, afterEach, inputs, verify } = playbook;
-  const isCompared = verify !== 'weak' && each.some((step) => step.spec.role?.kind === 'compare' && step.when === null);
+  const isCompared =
+    verify !== 'weak' && each.some((step) => comparedCopy(step, playbook) !== undefined && step.when === null);
   const isShortLived = (route: WrappingSteps): boolean => {
     const pair = wrappingPair(route, playbook, scope);
     const readers = [...each, ...afterEach].filter((step) => namedSteps(step).includes(route.wrap?.id ?? ''));

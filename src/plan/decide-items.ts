@@ -27,8 +27,10 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Climb, Ladder, trialFinding } from './choose-mechanism.ts';
+import { provesCopy } from './comparisons.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './gate-findings.ts';
-import { provingService } from './gated-steps.ts';
+import { provingService, stepsBefore } from './gated-steps.ts';
+import type { PreviewedCall } from './predict-call.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
@@ -57,8 +59,8 @@ export interface Draft {
   missing: readonly string[];
   /** Set if the copy on the target was compared with the fingerprint from the run that moved the key. */
   comparedBy?: FingerprintMethod;
-  /** The steps whose conditions may hold for the item. */
-  readonly steps: Step[];
+  /** The calls of the steps whose conditions may hold for the item. */
+  readonly calls: PreviewedCall[];
   /** The attributes that will differ on the copies of the item's objects. */
   differences: readonly Difference[];
   gate?: PlanItem['gate'];
@@ -81,7 +83,7 @@ export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
   notes: [],
   there: null,
   missing: [],
-  steps: [],
+  calls: [],
   differences: [],
 });
 
@@ -414,8 +416,8 @@ export async function previewEach(
  * A key service finds a copy by its name, and only a second import proves the material of some keys. If the ledger has
  * no run with that proof, for example because the state directory was lost, the copy would never count.
  */
-function lacksProof({ record, steps }: Draft, { gate, repeatsProofs, devices }: PreviewContext): boolean {
-  const service = provingService(steps);
+function lacksProof({ record, calls }: Draft, { gate, repeatsProofs, devices }: PreviewContext): boolean {
+  const service = provingService(calls.map(({ step }) => step));
   if (repeatsProofs !== true || gate === undefined || record === null || service === undefined) return false;
   const serial = devices.get(service)?.description.serial;
   const arrival = gate.ledger.find(record)?.arrivals.find(({ locator }) => locator.serial === serial);
@@ -425,11 +427,8 @@ function lacksProof({ record, steps }: Draft, { gate, repeatsProofs, devices }: 
 const UNCOMPARED =
   'it gets no receipt, because no earlier step compares its material; use the playbook that comes with this keyferry';
 
-const confirmsUncompared = (step: Step, { scope }: Draft, { each }: Playbook): boolean =>
-  writesReceipt(step) &&
-  !each
-    .slice(0, each.indexOf(step))
-    .some((earlier) => ['compare', 'prove'].includes(earlier.spec.role?.kind ?? '') && mayRun(earlier, scope));
+const confirmsUncompared = (step: Step, { scope }: Draft, playbook: Playbook): boolean =>
+  writesReceipt(step) && !stepsBefore(step, playbook, scope).some((earlier) => provesCopy(earlier, playbook));
 
 const isKeyMaking = ({ spec }: Step): boolean =>
   spec.effect === 'create' && Object.values(spec.outputs).some(({ type }) => type === 'key');
@@ -452,7 +451,6 @@ async function previewStep(
       if (mayRun(step, draft.scope)) {
         const args = previewArguments(step, draft.scope);
         askedDrafts.push(draft);
-        draft.steps.push(step);
         calls.push(args);
       }
     });
@@ -480,6 +478,7 @@ async function previewStep(
     // The gate blocks a key also for a step in `after-each`.
     for (const finding of objections[at] ?? []) decide(draft, finding, step, context.playbook);
     const stepFindings = findings[at] ?? [];
+    draft.calls.push({ step, args: calls[at] ?? {}, findings: stepFindings });
     const outputs = stepFindings.find((finding) => finding.outputs !== undefined)?.outputs;
     if (outputs !== undefined) {
       const steps = { ...draft.scope.steps, [step.id]: adoptOutputs(outputs, step.target) };

@@ -124,6 +124,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     warnings,
     notes = [],
     differences,
+    effects,
     stepCounts,
     exposesPlaintext,
     inventory,
@@ -146,6 +147,11 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const canaries = await moreCanaries(items, context);
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
   const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
+  const mechanisms = chosenMechanisms(items, { others: canaries, hasOwn }, context);
+  const sentCanaries = mechanisms.canaryMechanisms
+    ? Object.keys(mechanisms.canaryMechanisms).length
+    : canaries.length + 1;
+  const openSteps = [...effective.prepare, ...effective.finally].filter((step) => !findings.doneSteps.has(step));
   const trustStatements = trustStatementsIn(items);
   const stated = items.filter(({ unused }) => unused !== undefined);
   const workingKeys =
@@ -173,7 +179,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     prepare: possibleLines(effective.prepare),
     canary: effective.canary === null ? null : stepLine(effective.canary, devices, playbook),
     ...(canaries.length === 0 ? {} : { moreCanaries: canaries }),
-    ...chosenMechanisms(items, { others: canaries, hasOwn }, context),
+    ...mechanisms,
     ...(trials.results.length === 0 ? {} : { trials: trials.results }),
     each,
     afterEach: possibleLines(playbook.afterEach),
@@ -216,6 +222,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ...(workingKeys === undefined ? {} : { workingKeys }),
     ...(hasGrounds(counter.grounds) && { grounds: groundsInWords(counter.grounds) }),
     ...(differences.length === 0 ? {} : { differences }),
+    effects: effects.counted(openSteps, effective.canary === null ? 0 : sentCanaries),
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),

@@ -7,6 +7,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { stepSentence } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { uncomparedArrival } from './comparisons.ts';
 import { gateFindings } from './gate-findings.ts';
 import { mayRun, previewArguments } from './preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
@@ -21,19 +22,24 @@ export interface PlanFindings {
 /** Maps names to the SHA-256 of their public keys. Two names with the same key count as one approver. */
 type Approvers = Readonly<Record<string, string>>;
 
-/** `canaryBlocks` say why the source cannot generate the canary of the playbook. They are not among the `blocks`. */
+/**
+ * `canaryBlocks` say why the source cannot generate the canary of the playbook. They are not among the `blocks`.
+ * `doneSteps` are the steps whose result exists already.
+ */
 export async function planFindings(
   context: PreviewContext,
   approvers: Approvers,
   exposesPlaintext: boolean,
-): Promise<PlanFindings & { readonly canaryBlocks: readonly string[] }> {
+): Promise<PlanFindings & { readonly canaryBlocks: readonly string[]; readonly doneSteps: ReadonlySet<Step> }> {
   const { playbook, devices } = context;
   const canaryBlocks: string[] = [];
+  const doneSteps = new Set<Step>();
   const blocks: string[] = [];
   const warnings: string[] = [];
   const once = [...playbook.prepare, ...(playbook.canary === null ? [] : [playbook.canary]), ...playbook.finally];
   for (const step of once) {
     for (const finding of await previewOnce(step, context)) {
+      if (finding.level === 'duplicate') doneSteps.add(step);
       // These findings concern single keys. They are reported by the preview of the items.
       if (finding.level === 'missing' || finding.outputs !== undefined) continue;
       // A migration creates the folder for the CSRs just before its run, because a plan changes nothing.
@@ -54,7 +60,7 @@ export async function planFindings(
     ...prepareProblems(placesOf(playbook, devices)),
   );
   warnings.push(...stepWarnings(playbook, context.planScope, exposesPlaintext), ...deviceWarnings(playbook, devices));
-  return { blocks: [...new Set(blocks)], canaryBlocks, warnings: [...new Set(warnings)] };
+  return { blocks: [...new Set(blocks)], canaryBlocks, doneSteps, warnings: [...new Set(warnings)] };
 }
 
 /**
@@ -128,12 +134,7 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
       warnings.push(`step ${step.id} (${step.target}.${step.action}) cannot be undone and runs for every key`);
     }
   }
-  const unwraps = playbook.each.some((step) => step.spec.role?.kind === 'unwrap');
-  const shows = [...playbook.each, ...playbook.afterEach].some(
-    (step) => step.spec.role?.kind === 'compare' || (step.spec.role?.kind === 'prove' && mayRun(step, scope)),
-  );
-  // Keys from files have no source device, so nothing can compare them.
-  if (unwraps && !shows && playbook.over?.kind === 'keys') {
+  if (uncomparedArrival(playbook, scope) !== undefined) {
     warnings.push(`no step compares the arrived keys with their source; add ${COMPARISON} to each`);
   }
   return warnings;

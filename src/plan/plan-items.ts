@@ -8,6 +8,7 @@ import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.t
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
+import { EffectCounter } from './count-effects.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import { DifferenceCounter } from './differences.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
@@ -27,6 +28,7 @@ interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly items: readonly PlanItem[];
   readonly exposesPlaintext: boolean;
   readonly differences: readonly CountedDifference[];
+  readonly effects: EffectCounter;
   /** For each step: the number of moving items for which it may run. */
   readonly stepCounts: ReadonlyMap<Step, number>;
 }
@@ -58,7 +60,8 @@ export async function planItems(
   const { over } = playbook;
   let exposesPlaintext = exposesKeys(playbook, planScope);
   const stepCounts = new Map<Step, number>();
-  if (over === null) return { items: [], warnings: [], differences: [], stepCounts, exposesPlaintext };
+  const effects = new EffectCounter(context);
+  if (over === null) return { effects, items: [], warnings: [], differences: [], stepCounts, exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
   const { candidates, ...found } =
     over.kind === 'keys'
@@ -73,14 +76,15 @@ export async function planItems(
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences);
-      for (const step of draft.steps) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
+      Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
+      for (const { step } of draft.calls) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
     }
     const count = items.push(objection === null ? item : { ...item, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
-  return { ...found, items, differences: differences.counted, stepCounts, exposesPlaintext };
+  return { ...found, items, differences: differences.counted, effects, stepCounts, exposesPlaintext };
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

@@ -15,6 +15,7 @@ import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { needsChallenge } from '../proof/material.ts';
 import { prove } from '../proof/prove.ts';
 import { ChallengedCopies } from './challenged-copies.ts';
+import { comparedCopy } from './comparisons.ts';
 import type { Draft } from './decide-items.ts';
 import { arrivalDevices, commonFingerprints, type WrappingSteps, writesReceipt } from './routes.ts';
 import { adoptOutputs } from './sources.ts';
@@ -105,10 +106,11 @@ export async function previewCalls(
 ): Promise<readonly (readonly Finding[])[]> {
   const { role, isFinal } = step.spec;
   const limit = keysAtOnce(context.devices.values());
-  if (role?.kind === 'compare')
-    return inParallel(asked.entries(), limit, ([at, draft]) =>
-      comparisonPreview(draft, calls[at]?.[role.target], context),
-    );
+  if (role?.kind === 'compare') {
+    const copy = comparedCopy(step, context.playbook);
+    if (copy === undefined) return calls.map(() => []);
+    return inParallel(asked.entries(), limit, ([at, draft]) => comparisonPreview(draft, calls[at]?.[copy], context));
+  }
   // If a step in `each` fails, the run deletes the imported key. The file must still exist then, because it may be the
   // only other copy.
   if (isFinal === true && step.block !== 'after-each') {

@@ -5,13 +5,13 @@
  */
 
 import { arrivalOf } from '../device/action-spec.ts';
-import { type BoundDevice, type Finding, isNotYet } from '../device/adapter.ts';
-import { builtInAction } from '../device/built-in/built-ins.ts';
+import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../device/certificate-room.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, renamed, shownName } from '../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { SamePaths } from '../storage/same-path.ts';
+import { declaredEffects } from './predict-call.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from './preview-arguments.ts';
 import { isKept } from './routes.ts';
 import type { PreviewContext } from './step-preview.ts';
@@ -141,7 +141,7 @@ export interface ArrivalName {
 export function arrivalNames(
   source: KeyRecord | null,
   scope: Scope,
-  { each, devices: roles, files: adapter }: Playbook,
+  { each, devices: roles }: Playbook,
   { targets, files }: Pick<PreviewContext, 'targets'> & { readonly files: SamePaths },
 ): ArrivalName[] {
   const ref = scope.key?.ref;
@@ -150,7 +150,7 @@ export function arrivalNames(
   const names: ArrivalName[] = [];
   for (const step of each) {
     if (!mayRun(step, scope)) continue;
-    for (const path of filesOf(step, scope, adapter))
+    for (const path of filesOf(step, scope))
       names.push({ kind: 'file', value: path, device: 'keyferry', isUnique: true, text: `file ${files.textOf(path)}` });
     const bound = targets.get(step.target);
     if (bound === undefined || record === null) continue;
@@ -180,12 +180,12 @@ const isFile = ({ spec }: Step, argument: string): boolean => {
 };
 
 /** The files that a step writes for this key only, as far as their names are known before the run. */
-function filesOf(step: Step, scope: Scope, adapter: Playbook['files']): readonly string[] {
+function filesOf(step: Step, scope: Scope): readonly string[] {
   const names = (step.spec.unique ?? []).filter((argument) => isFile(step, argument));
   if (names.length === 0) return [];
   const args = previewArguments(step, scope);
-  const known = Object.fromEntries(Object.entries(args).filter(([, value]) => !isNotYet(value)));
-  const files = builtInAction(step, adapter)?.writes?.(known) ?? [];
+  const effects = declaredEffects({ step, args, findings: [] }) ?? [];
+  const files = effects.flatMap(({ what, name }) => (what === 'file' && name !== undefined ? name : []));
   return files.length > 0 ? files : names.flatMap((name) => (typeof args[name] === 'string' ? [args[name]] : []));
 }
 

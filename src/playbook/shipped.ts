@@ -59,6 +59,7 @@ export const SHIPPED = {
   'handover-5-accept': { job: 'hand over' },
   'handover-6-ask': { job: 'hand over' },
   'handover-7-answer': { job: 'hand over' },
+  'delete-wrapping-key': { job: 'administer' },
   'external-cmk': { job: 'administer' },
   'kms-reimport': { job: 'administer' },
   'kms-replicate': { job: 'administer' },

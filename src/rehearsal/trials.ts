@@ -223,5 +223,8 @@ function nextCommand({ options, secretInputs }: TrialsRequest, results: RunResul
   return retryable(record) > 0 ? ['retry', record.run, '--yes', ...secrets] : null;
 }
 
-const leftoversOf = ({ record: { leftovers } }: RunResults): readonly string[] =>
-  leftovers.map(({ device, object, reason }) => `left behind on ${device}: ${object} (${reason})`);
+/** A wrapping key that the playbook never deletes stays after an undisturbed run too. */
+const leftoversOf = ({ record: { leftovers, wrappingKeys } }: RunResults): readonly string[] =>
+  leftovers
+    .filter(({ object }) => !wrappingKeys.some((key) => key.object === object))
+    .map(({ device, object, reason }) => `left behind on ${device}: ${object} (${reason})`);

@@ -45,6 +45,8 @@ export interface PlanDocument {
   readonly blocks: readonly string[];
   readonly warnings: readonly string[];
   readonly differences: readonly PlannedDifference[];
+  /** Each kind of effect once, with the name of its first object. Absent in plans of releases before 0.4.1. */
+  readonly effects?: readonly (PlannedEffect & { readonly count: number; readonly isOfItems: boolean })[] | undefined;
   readonly version: string;
   readonly createdAt: string;
 }
@@ -79,6 +81,26 @@ export interface PlannedItem extends ListedFields {
   readonly notes: readonly string[];
   /** The choice for `mechanism: auto`. */
   readonly mechanism?: string | undefined;
+  /** Everything that the run does for an item that moves. */
+  readonly effects?: readonly PlannedEffect[] | undefined;
+}
+
+/** One thing that a run will do to a device or to a file. */
+export interface PlannedEffect {
+  /** temporary: the object exists only during the run. unknown: the action predicts nothing. */
+  readonly fate: 'created' | 'changed' | 'destroyed' | 'temporary' | 'unknown';
+  /** The name of the device, or null for files. */
+  readonly device: string | null;
+  /** A noun such as `secret key`, `alias` or `file`. */
+  readonly what: string;
+  /** The label or path, or null if only the run can know it. */
+  readonly name: string | null;
+  /** Set if the playbook or a list of keys chooses the id. Null if only the run can know it. */
+  readonly id?: string | null | undefined;
+  /** Describes a change. */
+  readonly how?: string | undefined;
+  /** True if a condition decides about the effect, and only the run can evaluate it. */
+  readonly isUncertain?: true | undefined;
 }
 
 /** A step of a plan. */

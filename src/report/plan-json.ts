@@ -1,6 +1,8 @@
 /** Describes a plan for other programs. */
+
+import { effectsOfItem } from '../plan-model/effects.ts';
 import { listingJson } from '../plan-model/key-list.ts';
-import type { Plan, PlanItem } from '../plan-model/model.ts';
+import type { Plan, PlanHead, PlanItem } from '../plan-model/model.ts';
 import { canaryName } from '../playbook/canary-kinds.ts';
 import type { PlanDocument, PlannedItem } from './documents.ts';
 
@@ -23,7 +25,8 @@ export function planJson({ head, items }: Plan): PlanDocument {
       plugIn,
     })),
     summary: { total, move, skip, block, duplicate },
-    items: items.map(itemJson),
+    items: items.map((item) => itemJson(item, head)),
+    effects: head.effects,
     mechanisms: head.mechanisms,
     trials: head.trials,
     prepare: head.prepare,
@@ -44,8 +47,20 @@ export function planJson({ head, items }: Plan): PlanDocument {
   };
 }
 
-function itemJson({ key, label, action, reason, notes, source }: PlanItem): PlannedItem {
+function itemJson(item: PlanItem, head: PlanHead): PlannedItem {
+  const { key, label, action, reason, notes, source } = item;
+  const effects = item.effects && effectsOfItem(item, head.effects);
   const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
   const mechanism = source.kind === 'key' ? source.mechanism : undefined;
-  return { key, label, labelHex, action, reason, notes, mechanism, ...(source.kind === 'key' && listingJson(source)) };
+  return {
+    key,
+    label,
+    labelHex,
+    action,
+    reason,
+    notes,
+    mechanism,
+    effects,
+    ...(source.kind === 'key' && listingJson(source)),
+  };
 }

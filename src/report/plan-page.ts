@@ -9,6 +9,7 @@ import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/differences.ts';
 import { defaultPrefixSentences, finalSentences } from '../plan/highlights.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
+import { effectLines, effectsOfItem } from '../plan-model/effects.ts';
 import {
   mechanismSentences,
   type Plan,
@@ -76,9 +77,13 @@ const idCells = ({ source }: PlanItem): string[] =>
   source.kind === 'key' ? [source.record.id, source.record.kcv ?? ''] : ['', ''];
 
 /** `will` says what happens to the items whose action is `move`. */
-function rowOf(item: PlanItem, will: string, fields: readonly ListingField[]): KeyRow {
+function rowOf(item: PlanItem, head: PlanHead, will: string, fields: readonly ListingField[]): KeyRow {
   const what = item.action === 'move' ? will : ACTIONS[item.action];
-  return { style: STYLES[item.action], cells: [...nameCells(item, fields), what, ...idCells(item), whyOf(item)] };
+  const effects = effectLines(effectsOfItem(item, head.effects)).join('. ');
+  return {
+    style: STYLES[item.action],
+    cells: [...nameCells(item, fields), what, ...idCells(item), whyOf(item), effects],
+  };
 }
 
 /** Lists the keys that have this action. */
@@ -126,6 +131,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
     ...differences,
     ...simulatedNote(simulated),
   ];
+  const effects = effectLines(head.effects);
   const { skip } = summary;
   const fields = usedFields(items);
   const things = { key: 'Keys', file: 'Files', object: 'Objects' }[nounOf(head)];
@@ -169,6 +175,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       [`${things} that ${will}`, keysWith(plan, 'move') || html`<p>None.</p>`],
       ...(skip === 0 ? [] : [[`${things} that stay`, keysWith(plan, 'skip')] as const]),
       ...(summary.duplicate === 0 ? [] : [[`${things} that are already there`, keysWith(plan, 'duplicate')] as const]),
+      ...(effects.length === 0 ? [] : [['Effects', facts([['Devices and files', effects]])] as const]),
       ['What will be done', stepsOf(head)],
       [
         'Devices',
@@ -194,9 +201,9 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
         ]),
       ],
     ],
-    columns: [...nameColumns(fields), 'Plan', 'Id', 'KCV', 'Why'],
+    columns: [...nameColumns(fields), 'Plan', 'Id', 'KCV', 'Why', 'Effects'],
     keys: items,
-    rowOf: (item) => rowOf(item, will, fields),
+    rowOf: (item) => rowOf(item, head, will, fields),
     closing: [
       'Signatures',
       html`<p>The digest of this plan covers the playbook, the inputs, the devices and every key: <code>${head.digest}</code></p>

@@ -5,7 +5,7 @@
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { dayOf, keys } from '../encoding/quantities.ts';
-import { shownName } from '../keys/key-record.ts';
+import { labelText, shownName } from '../keys/key-record.ts';
 import type { Opener } from '../ledger/folders.ts';
 import { DAY_MS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
@@ -52,6 +52,7 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
     ...ledger.oldDevices.flatMap((device) => unseenObjects(device, places)),
     ...groupsOf(at('packed'), ledger).map(packedKeys),
     ...ledger.folders.openHandovers.map(openHandover),
+    ...runs.records.flatMap((record) => leftWrappingKeys(record, ledger)),
   ];
 }
 
@@ -134,6 +135,16 @@ function unseenObjects({ device, by, listed }: ReadDevice, { objects }: Places):
         `The login cannot see ${entry.object.name} of ${device.name}. Check with a login that can, or say with --leave who has decided against that.`,
       ),
     );
+}
+
+function leftWrappingKeys({ run, wrappingKeys }: RunRecord, ledger: Ledger): readonly Concern[] {
+  const existing = wrappingKeys.filter((key) => ledger.find(key)?.destroyed === undefined);
+  return [...groupBy(existing, ({ device }) => device)].map(([device, all]) => ({
+    text: `Run ${run} has left ${keys(all.length, 'wrapping key')} on ${device}, and no later run has deleted ${form(all, 'it', 'them')}.`,
+    keys: [...new Set(all.map(({ locator }) => labelText(locator.label) ?? locator.label))],
+    command: all[0]?.command ?? null,
+    turn: 'last',
+  }));
 }
 
 const openHandover = (handover: Opener & { readonly isUnpacked: boolean }): Concern => ({

@@ -4,6 +4,7 @@
  */
 
 import { type Approvals, readApprovals } from '../approvals/state.ts';
+import type { LeftWrappingKey } from '../journal/entry.ts';
 import {
   type DeviceModel,
   type Entry,
@@ -84,6 +85,8 @@ export interface RunRecord {
   /** How long processes have worked on the run, up to the last journal entry that was read. */
   readonly seconds: number;
   readonly leftovers: readonly RecordedObject[];
+  /** The leftovers that are wrapping keys of the playbook. */
+  readonly wrappingKeys: readonly (RecordedObject & LeftWrappingKey)[];
   /** Objects that the run created for itself and will delete later. Empty if the run is finished. */
   readonly held: readonly RecordedObject[];
   readonly plan: PlanHead;
@@ -176,6 +179,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
   const sessions: WorkSession[] = [];
   const helpers: WorkSession[] = [];
   const leftovers = new Map<string, RecordedObject>();
+  const wrappingKeys: (RecordedObject & LeftWrappingKey)[] = [];
   const checks: RecordedCheck[] = [];
   const signatures: RecordedSignature[] = [];
   /**
@@ -202,6 +206,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
       const { device, object, reason: why } = entry;
       if (why === null) leftovers.delete(`${device}\n${object}`);
       else leftovers.set(`${device}\n${object}`, { device, object, reason: why });
+      if (why !== null && entry.wrappingKey) wrappingKeys.push({ device, object, reason: why, ...entry.wrappingKey });
     } else if (entry.kind === 'check') {
       const { name, result, detail } = entry;
       checks.push({ at, name, result, detail });
@@ -247,6 +252,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
     skippedBy: journal.skippedBy(),
     seconds,
     leftovers: [...leftovers.values()],
+    wrappingKeys: wrappingKeys.filter(({ device, object }) => leftovers.has(`${device}\n${object}`)),
     held: isOver(state) || isRollback ? [] : heldObjects(journal, state, generation),
     plan,
     startedAt: startedAt ?? 0,

@@ -22,6 +22,7 @@ const ONLY_IN_SOAK = [
   'cluster-to-cluster-plaintext',
   'commit-data',
   'copy-objects',
+  'delete-wrapping-key',
   'external-cmk',
   'handover-1-open',
   'handover-2-pack',

@@ -5,6 +5,7 @@ import type { ActionCall, ActionResult, Forecast, Outputs, Reconciliation } from
 import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, done } from '../../device/kit/action.ts';
+import { createsBeside } from '../../device/kit/predictions.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { statIfThere } from '../../storage/read-file.ts';
@@ -12,12 +13,13 @@ import { text } from './actions/arguments.ts';
 import { named } from './artifact.ts';
 import { judgeEarlierResult, rowIn } from './earlier-result.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
-import { isFile, partPath, readRecord, recordInPlace, resultPath, stateOf } from './reencrypted-file.ts';
+import { isFile, partPath, readRecord, recordInPlace, recordPath, resultPath, stateOf } from './reencrypted-file.ts';
 import { changed, fileFailure } from './reencryption.ts';
 
 export const RESULT = {
   effect: 'create',
   establishes: 'result',
+  predict: ({ path }) => [createsBeside(path, resultPath), createsBeside(path, recordPath)],
   role: { kind: 'prove', method: 'proof', strength: 'strength' },
   undo: [{ action: 'discard', argument: 'path', output: 'path' }],
   outputs: {

@@ -17,6 +17,7 @@ import {
   required,
   type StoreAction,
 } from '../../adapter.ts';
+import { creates } from '../../device/kit/predictions.ts';
 import { type Chain, chainFor, chainOf, isAcceptedIssuer, nameIn, parseChain, pemOf } from './chains.ts';
 import { type TransitKey, versionsOf } from './keys.ts';
 import type { Transit } from './transit.ts';
@@ -86,6 +87,8 @@ const setCertificates = action({
   spec: {
     name: 'set-certificates',
     summary: 'Store the certificate chain of a key that has none. Vault cannot remove a chain again',
+    predict: ({ key: ref, certificates }, { isMissing }) =>
+      isMissing || (ref === undefined && certificates !== undefined) ? [creates('certificate chain', ref)] : [],
     effect: 'change',
     input: object({
       key: key('The key from unwrap-key or import-versions'),

@@ -20,6 +20,7 @@ import {
   type StoreAction,
   withDefault,
 } from '../../adapter.ts';
+import { changes } from '../../device/kit/predictions.ts';
 import { type Policy, type TransitKey, versionsOf } from './keys.ts';
 import { BACKUP_AND_RESTORE, lossesOf } from './losses.ts';
 import { nameOf, whyUnnamable } from './names.ts';
@@ -302,6 +303,7 @@ const addVersions = action({
   spec: {
     name: 'add-versions',
     summary: 'Give a key the versions that its source has got since the key arrived. Vault cannot remove them again',
+    predict: ({ key: ref }, { isMissing }) => (isMissing ? [changes('key', ref, 'Add its later versions')] : []),
     effect: 'change',
     input: object({
       key: key('The key from import-versions'),

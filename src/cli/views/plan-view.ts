@@ -18,6 +18,7 @@ import {
 } from '../../plan/highlights.ts';
 import { asksForAll } from '../../plan/missed-keys.ts';
 import { isAboutHalves } from '../../plan-model/causes.ts';
+import { effectLines, effectsOfItem } from '../../plan-model/effects.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
   mechanismSentences,
@@ -90,6 +91,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
       escapeControls(sentence),
       ...(at === length - 1 ? [''] : []),
     ]),
+    ...effectSection(head.effects, styles),
     ...noteLines(head, styles),
     ...differenceLines(differenceSentences(head.differences), styles),
   ]);
@@ -97,6 +99,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
   const verbs = verbsOf(head);
   const will = head.blocks.length > 0 ? 'would' : 'will';
   await showItems(screen, `${heading} that ${will} ${verbs.will}:`, of('move'), allItems);
+  if (allItems) await resultLines(screen, itemEffectLines(head, of('move'), noun, styles));
   await showItems(screen, styles.red(`${heading} that will be missing:`), missed, allItems);
   if (allItems) await showItems(screen, `Not ${verbs.not}:`, others, allItems);
   else await showLines(screen, reasonLines(others, `Not ${verbs.not}:`, styles));
@@ -183,6 +186,7 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ...counted(`Will ${will}:`, 'move', () => ['']),
     ...counted('  With a new name:', 'move', ({ source }) => (source.kind === 'key' && source.newName ? [''] : [])),
     ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
+    ...effectLines(head.effects).map((line) => `  ${escapeControls(line)}`),
     ...counted(`Not ${not}:`, 'duplicate', general),
     ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, 'skip', general),
     ...counted(styles.red('Blocked:'), 'block', ({ reason }) => [reason ?? '']),
@@ -281,6 +285,20 @@ function noteLines(head: PlanHead, styles: Styles): string[] {
       `${styles.yellow('Note:')} this plan has no fingerprints, so it does not find keys that are already on the target.`,
     );
   return lines.length === 0 ? [] : [...lines, ''];
+}
+
+function effectSection(effects: PlanHead['effects'], styles: Styles): string[] {
+  const lines = effectLines(effects).map((line) => `  ${escapeControls(line)}`);
+  return lines.length === 0 ? [] : [styles.bold('Effects:'), ...lines, ''];
+}
+
+function* itemEffectLines(head: PlanHead, items: readonly PlanItem[], noun: string, styles: Styles): Iterable<string> {
+  if (head.effects?.some(({ isOfItems }) => isOfItems) !== true) return;
+  yield styles.bold(`Effects for each ${noun}:`);
+  for (const item of items)
+    for (const line of effectLines(effectsOfItem(item, head.effects)))
+      yield escapeControls(`  ${labelOfItem(item)}  ${line}`);
+  yield '';
 }
 
 function differenceLines(sentences: readonly string[], styles: Styles): string[] {

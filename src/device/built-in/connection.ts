@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
+import type { ObjectShape } from '../../schema/shape.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { ActingConnection } from '../kit/acting-device.ts';
 import type { Action } from '../kit/action.ts';
@@ -58,8 +58,6 @@ export interface FilesConnection extends ActingConnection, FileServices {
 export interface FileAction<Input extends ObjectShape = ObjectShape> extends Action<FilesConnection, Input> {
   /** Says in sentences what a person does instead of keyferry. Absent: the summary says it. */
   readonly byHand?: (args: Readonly<Record<string, unknown>>) => readonly string[];
-  /** Returns the paths that the action writes for one key, as far as they are known before the run. */
-  readonly writes?: (args: Partial<ArgsOf<Input>>) => readonly string[];
 }
 
 export const fileAction = <Input extends ObjectShape>(action: FileAction<Input>): FileAction<Input> => action;

@@ -4,6 +4,7 @@ import { object, optional, path, required, withDefault } from '../../schema/shap
 import { attributes, key, optionalArtifact, optionalKey, permanent } from './arguments.ts';
 import { CREATES_KEY } from './create-object.ts';
 import { allowLost } from './lost-restrictions.ts';
+import { storesCertificateFile, writesFileOfKey } from './predictions.ts';
 
 export const GENERATE_SUCCESSOR = {
   name: 'generate-successor',
@@ -69,6 +70,7 @@ export const REQUEST_CERTIFICATE = {
   name: 'request-certificate',
   followsNewName: true,
   summary: 'Write a certificate signing request (CSR), signed by the key inside the device',
+  predict: writesFileOfKey,
   // The device stays as it is. But the request is a lasting result of the run, so the journal says where it is.
   effect: 'change',
   establishes: 'certificate-request',
@@ -108,6 +110,7 @@ export const WRITE_PUBLIC_KEY = {
   name: 'write-public-key',
   followsNewName: true,
   summary: 'Write the public key of a key pair to a file',
+  predict: writesFileOfKey,
   // As with a CSR, the file is a lasting result of the run, so the journal says where it is.
   effect: 'change',
   unique: ['path'],
@@ -121,6 +124,7 @@ export const WRITE_PUBLIC_KEY = {
 export const STORE_CERTIFICATE = {
   name: 'store-certificate',
   summary: 'Store a certificate beside the private key that it belongs to',
+  predict: storesCertificateFile,
   effect: 'create',
   establishes: 'certificate',
   role: { kind: 'certify' },

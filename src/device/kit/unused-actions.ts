@@ -8,6 +8,7 @@ import type { ActionResult } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { actionsOver, applied, done } from './action.ts';
 import { key, permanent } from './arguments.ts';
+import { leavesNothing } from './predictions.ts';
 
 const STATEMENT = required({
   kind: 'string',
@@ -24,6 +25,7 @@ export const unusedActions = <Connection extends ActingConnection>() => [
       name: 'record-unused',
       summary:
         'Record the statement that no application uses a key which cannot be switched off. The key keeps working',
+      predict: leavesNothing,
       effect: 'change',
       input: object({ key: key('The key to retire. The playbook must select it with keys'), statement: STATEMENT }),
       outputs: { record: permanent('map', 'The statement. Pass this output to withdraw-unused to take it back') },

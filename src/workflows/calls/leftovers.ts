@@ -1,6 +1,7 @@
 /** Lists the objects that a run could not delete. Each is listed once and stored in the journal. */
 
 import { type Outputs, remainsIn } from '../../device/adapter.ts';
+import type { LeftWrappingKey } from '../../journal/entry.ts';
 import type { Journal } from '../../journal/journal.ts';
 import { isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
 import { OBJECT_NOUNS } from '../../keys/other-object.ts';
@@ -31,11 +32,11 @@ export class LeftoverList {
     }
   }
 
-  add(device: string, object: string, reason: string): void {
+  add(device: string, object: string, reason: string, wrappingKey?: LeftWrappingKey): void {
     const name = `${device} ${object}`;
     if (this.#all.has(name)) return;
     this.#all.set(name, { device, object, reason });
-    this.#journal.note({ kind: 'leftover', device, object, reason });
+    this.#journal.note({ kind: 'leftover', device, object, reason, ...(wrappingKey && { wrappingKey }) });
   }
 
   /** Lists the key of a deletion with these outputs, if the device ends it only later. That is no failure. */

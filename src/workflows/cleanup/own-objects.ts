@@ -11,8 +11,9 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { markText } from '../../keys/run-mark.ts';
-import { isTemplateKnown, namedSteps, templateReferences } from '../../plan/preview-arguments.ts';
-import type { Scope, Step } from '../../playbook/model.ts';
+import { isAlwaysDeleted, keyRemovals } from '../../plan/own-keys.ts';
+import { namedSteps } from '../../plan/preview-arguments.ts';
+import type { Step } from '../../playbook/model.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
@@ -64,7 +65,8 @@ export class OwnObjects {
     this.#marks = { run: runTagOf(id, 'run'), item: runTagOf(id, 'item'), result: runTagOf(id, 'result') };
     for (const step of [...playbook.prepare, ...playbook.each]) {
       if (removalOf(step) === undefined) continue;
-      if (this.#isDeletedAgain(step)) this.#purposes.set(step.id, step.block === 'prepare' ? 'run' : 'item');
+      if (isAlwaysDeleted(step, playbook, run.inputs))
+        this.#purposes.set(step.id, step.block === 'prepare' ? 'run' : 'item');
       else if (step.block === 'prepare') this.#purposes.set(step.id, 'result');
     }
   }
@@ -265,28 +267,7 @@ export class OwnObjects {
     }
     return ({ device, locator }) => names.has(locatorName(locator)) || ids.has(`${device} ${locator.id}`);
   }
-
-  /** Returns true only if the playbook is certain to delete every key that the step creates. */
-  #isDeletedAgain(step: Step): boolean {
-    const { each, afterEach, finally: last } = this.#run.playbook;
-    const scope: Scope = { inputs: this.#run.inputs, steps: {} };
-    const deletions = [...each, ...afterEach, ...last].filter(
-      ({ when }) =>
-        when === null ||
-        (isTemplateKnown({ kind: 'expression', expression: when }, scope) && when.evaluate(scope) === true),
-    );
-    return keyRemovals(step).every(({ action, argument, output }) =>
-      deletions.some((deletion) => {
-        const deleted = deletion.action === action ? deletion.with[argument] : undefined;
-        const named = deleted === undefined ? [] : templateReferences(deleted);
-        return named.some((each) => each.kind === 'step' && each.step === step.id && each.output === output);
-      }),
-    );
-  }
 }
-
-const keyRemovals = ({ spec }: Step) =>
-  (spec.undo ?? []).filter(({ output }) => spec.effect === 'create' && spec.outputs[output]?.type === 'key');
 
 /** Returns undefined if the step creates no key, or only keys that cannot be deleted. */
 const removalOf = (step: Step): Removal | undefined => keyRemovals(step)[0];

@@ -18,6 +18,7 @@ import { parkItem, undoItems } from '../cleanup/cancel.ts';
 import { removeUnseenObjects } from '../cleanup/late-calls.ts';
 import { rollBack } from '../cleanup/rollback.ts';
 import { findStraySharedKeys, listStrayWrappingKeys } from '../cleanup/stray-keys.ts';
+import { reportTransportKeys } from '../cleanup/transport-keys.ts';
 import { itemMover } from './move-item.ts';
 import { isToMove, Mover, moveRanges } from './mover.ts';
 import {
@@ -306,6 +307,7 @@ export class RunOwner {
     const [, strays] = await allOf([this.#run.ownObjects.removeAll(), findStraySharedKeys(this.#run)]);
     await removeUnseenObjects(this.#run);
     await listStrayWrappingKeys(this.#run, strays);
+    await reportTransportKeys(this.#run);
     await reportRepeatedKeys(this.#run);
     await this.#run.ownObjects.reportUnnamed();
     if (workingState(this.#state) !== 'finishing') this.#shared.reportResults();

@@ -2,7 +2,7 @@
 
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { Step } from '../../playbook/model.ts';
 import { compareKeys } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -18,9 +18,10 @@ export async function sameKey(
   if (!isKeyRef(source) || !isKeyRef(target))
     throw new KeyferryError('argument-invalid', `${operation} compares two keys`);
   const mayBeWeak = run.playbook.verify === 'weak';
-  const known = context.source?.ref.device === source.device ? context.source.fingerprint : null;
+  const known = context.source !== null && isSameObject(context.source.ref, source) ? context.source.fingerprint : null;
   const verification = await compareKeys('run', run, { source, target, known, mayBeWeak });
-  context.recordVerification(verification);
+  if (isKeyAndCopy(run, context, source, target) || isKeyAndCopy(run, context, target, source))
+    context.recordVerification(verification);
   const { method, strength, result } = verification;
   if (result === 'different') {
     throw new KeyferryError(
@@ -37,4 +38,23 @@ export async function sameKey(
     );
   }
   return { method, strength };
+}
+
+const isSameObject = (one: KeyRef, other: KeyRef): boolean =>
+  one.device === other.device && locatorName(one.locator) === locatorName(other.locator);
+
+/** Only such a comparison becomes the proof of the item in the journal, and so in reports and in the ledger. */
+function isKeyAndCopy(
+  { devices }: Pick<RunBasis, 'devices'>,
+  { source, target }: SequenceContext,
+  key: KeyRef,
+  copy: KeyRef,
+): boolean {
+  // Two roles can mean one device.
+  const onDevice = (ref: KeyRef): KeyRef => ({ ...ref, device: devices.get(ref.device)?.settings.name ?? ref.device });
+  if (isSameObject(onDevice(key), onDevice(copy))) return false;
+  if (source !== null && !isSameObject(source.ref, key)) return false;
+  if (target !== null) return isSameObject(target, copy);
+  // The run has made no copy, so a step has found one. A public key is no copy of its private key.
+  return source !== null && copy.locator.class === key.locator.class;
 }

@@ -80,7 +80,7 @@ export async function changeDevice(
     if (forecast.already !== null) {
       await passNamesake(run, step, context, args);
       const outputs = await outputsToFinish(run, step, context, forecast);
-      return outputs === null ? 'step.skip' : recordResult(step, context, outputs, [], false);
+      return outputs === null ? 'step.skip' : recordResult(run, step, context, outputs, [], false);
     }
     expectation = forecast.expectation;
   }

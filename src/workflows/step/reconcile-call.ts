@@ -185,7 +185,7 @@ function keepContested(
   { outputs, violations }: Pick<ActionResult, 'outputs' | 'violations'>,
 ): Extract<SequenceEvent, 'step.done' | 'step.failed'> {
   run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
-  return recordResult(step, context, adoptOutputs(outputs, step.target), violations, false);
+  return recordResult(run, step, context, adoptOutputs(outputs, step.target), violations, false);
 }
 
 /**

@@ -165,7 +165,10 @@ export class SequenceContext {
     if (isUndoable(step.spec)) (isOwn ? this.#createdObjects : this.#existingObjects).push({ step, outputs });
     const arrival = arrivalOf(step.spec);
     const key = arrival === null ? null : outputs[arrival.key];
-    if (isKeyRef(key)) this.recordArrival(step, key.locator);
+    if (!isKeyRef(key)) return;
+    this.recordArrival(step, key.locator);
+    // An earlier comparison was about another key.
+    this.#verification = null;
   }
 
   /** Keeps the result of an earlier process only so that clean-up steps and an undo can find its objects. */

@@ -5,6 +5,7 @@ import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
+import { provesCopy } from '../../plan/comparisons.ts';
 import { adoptOutputs } from '../../plan/sources.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
@@ -14,7 +15,7 @@ import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
 
 export function keepResult(
-  run: Pick<RunBasis, 'journal'> & { readonly leftovers: LeftoverList },
+  run: Pick<RunBasis, 'journal' | 'playbook'> & { readonly leftovers: LeftoverList },
   step: Step,
   context: SequenceContext,
   call: CallId,
@@ -23,7 +24,7 @@ export function keepResult(
   const ownOutputs = adoptOutputs(outputs, step.target);
   run.leftovers.noteRemains(step.target, outputs);
   noteApplied(run, step, call, ownOutputs, violations);
-  return recordResult(step, context, ownOutputs, violations);
+  return recordResult(run, step, context, ownOutputs, violations);
 }
 
 export function noteApplied(
@@ -62,6 +63,7 @@ function durableKey({ device, locator, earlierMaterial }: KeyRef): KeyRef {
  * fails. `isOwn` is false for an object that existed before this run, which is never deleted.
  */
 export function recordResult(
+  { playbook }: Pick<RunBasis, 'playbook'>,
   step: Step,
   context: SequenceContext,
   outputs: Outputs,
@@ -71,14 +73,14 @@ export function recordResult(
   context.completeStep(step, outputs, isOwn);
   const [first] = violations;
   if (first === undefined) {
-    if (step.spec.role?.kind === 'import') {
+    if (step.spec.role?.kind === 'import' && provesCopy(step, playbook)) {
       context.recordVerification({
         method: String(outputs[step.spec.role.method]),
         strength: 'strong',
         result: 'same',
       });
     }
-    if (step.spec.role?.kind === 'prove') recordProof(step.spec.role, outputs, context);
+    if (step.spec.role?.kind === 'prove' && provesCopy(step, playbook)) recordProof(step.spec.role, outputs, context);
     return 'step.done';
   }
   const error =

@@ -118,7 +118,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
   if (earlierCall?.state === 'applied') {
     context.forgetEarlierCall(step);
     const { outputs, violation } = earlierCall;
-    const event = recordResult(step, context, outputs, violation === null ? [] : [violation]);
+    const event = recordResult(run, step, context, outputs, violation === null ? [] : [violation]);
     if (event !== 'step.done' || !context.isFromOldValues(step)) return event;
   }
   const openCall = earlierCall?.state === 'open' ? earlierCall : null;
@@ -145,7 +145,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     const oldObject = context.objectToReplace(step);
     if (oldObject !== undefined) await deleteCreatedObject(run, oldObject, context);
     if (step.spec.role?.kind === 'compare')
-      return recordResult(step, context, await sameKey(run, step, args, context), []);
+      return recordResult(run, step, context, await sameKey(run, step, args, context), []);
     const bound = boundDevice(run.targets, step.target);
     await run.limiter.acquire(step.spec, bound.description);
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
@@ -160,7 +160,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     const reading = bound.device.perform({ action: step.action, args, salt: run.salt });
     const { outputs, violations } = await withTimeout(step, bound.settings.name, reading);
     if (violations.length > 0) throw violationError(step, violations, 'not-applied');
-    return recordResult(step, context, adoptOutputs(outputs, step.target), []);
+    return recordResult(run, step, context, adoptOutputs(outputs, step.target), []);
   } catch (error) {
     return await judgeFailure(run, step, context, error);
   }

@@ -25,6 +25,8 @@ import { labelOf, publicPrintOf } from '../yubihsm/yubihsm-route-fixture.ts';
 interface Trace {
   readonly name: string;
   readonly print: string;
+  /** The names by which a plan can mean it, each as `PLACE: NAME`. */
+  readonly subjects?: readonly string[];
 }
 
 const digest = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex').slice(0, 16);
@@ -45,6 +47,7 @@ function objectsOfToken(state: string): Trace[] {
       const label = Buffer.from(object.values.get(CKA.LABEL) ?? []).toString();
       return {
         name: `${state}: class ${object.class} ${label}, flags ${object.flags}`,
+        subjects: [`${state}: ${object.class === CKO.CERTIFICATE ? 'certificate ' : ''}${label}`],
         print: object.class === CKO.PRIVATE_KEY ? publicDigest(material) : digest(material),
       };
     });
@@ -61,7 +64,11 @@ async function usersOf(state: string): Promise<Trace[]> {
         .join(),
     );
     const tokens = cluster.nodes.map((node) => node.quorumTokens().length).join();
-    return [{ name: `${state}: users ${[...new Set(users)].join(' or ')}; quorum tokens ${tokens}`, print: '' }];
+    const names = cluster.nodes[0]?.users().map(({ name }) => `${state}: user ${name}`) ?? [];
+    return [
+      ...names.map((name) => ({ name, print: '', subjects: [name] })),
+      { name: `${state}: users ${[...new Set(users)].join(' or ')}; quorum tokens ${tokens}`, print: '' },
+    ];
   } finally {
     await cluster.close();
   }
@@ -72,6 +79,7 @@ function objectsOfYubiHsm(path: string): Trace[] {
   try {
     return [...state.objects.values()].map((object) => ({
       name: `${path}: type ${object.type} ${labelOf(object)}, capabilities ${object.capabilities}, domains ${object.domains}`,
+      subjects: [`${path}: ${object.type === OBJECT_TYPE.opaque ? 'certificate ' : ''}${labelOf(object)}`],
       print:
         object.type === OBJECT_TYPE['asymmetric-key']
           ? publicPrintOf(object).slice(0, 16)
@@ -97,6 +105,7 @@ function keysOfVault(stateDir: string): Trace[] {
     const { type, exportable, versions, chains = {} }: EngineKey = JSON.parse(text);
     return versions.map((version, index) => ({
       name: `${stateDir}: ${type} ${id} version ${index + 1}, exportable ${exportable}, chain ${index + 1 in chains}`,
+      subjects: index === versions.length - 1 ? [`${stateDir}: ${id.slice('key/'.length)}`] : [],
       print: digest(Buffer.from(version, 'base64')),
     }));
   });
@@ -149,7 +158,7 @@ export async function tracesIn(fixture: PlaybookFixture): Promise<readonly Trace
   for (const name of operatorFiles(fixture.dir)) {
     const print = digest(readFileSync(join(fixture.dir, name)));
     // The name of a list follows from its content.
-    traces.push({ name: name.replace(/list-[0-9a-f]{12}/, 'list'), print });
+    traces.push({ name: name.replace(/list-[0-9a-f]{12}/, 'list'), print, subjects: [`file: ${name}`] });
   }
   return traces.sort((one, other) => (`${one.name} ${one.print}` < `${other.name} ${other.print}` ? -1 : 1));
 }

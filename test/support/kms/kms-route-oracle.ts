@@ -37,9 +37,9 @@ export const printOfSource = (key: SeenKey): string =>
   printOf(key.class === 'private', Buffer.from(key.material, 'hex'));
 
 /** Every customer managed key of the account, as its operations show it; the material from the state file. */
-export async function keysInKms(stateDir: string, clock = Date.now): Promise<SeenKmsKey[]> {
-  const kms = await aKmsService({ stateDir, clock });
-  const store = new KeyStore(stateDir, { account: DEFAULT_ACCOUNT, region: 'eu-west-1' });
+export async function keysInKms(stateDir: string, clock = Date.now, region = 'eu-west-1'): Promise<SeenKmsKey[]> {
+  const kms = await aKmsService({ stateDir, clock, region });
+  const store = new KeyStore(stateDir, { account: DEFAULT_ACCOUNT, region });
   try {
     const aliases = new Map<string, string[]>();
     for (const { AliasName, TargetKeyId } of await everyPage(kms.call, 'ListAliases', 'Aliases'))

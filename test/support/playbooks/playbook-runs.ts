@@ -106,6 +106,16 @@ export const RUNS_ON_VAULT: Readonly<Record<string, PlaybookRun>> = {
   },
 };
 
+export const DELETING_WRAPPING_PAIR = ['--device', 'holder=target', '-i', 'label=transit', '-i', 'id=c0ffee'];
+
+export async function withWrappingPair(fixture: PlaybookFixture): Promise<void> {
+  fixture.devices = 'devices.pkcs11.yaml';
+  const step =
+    '{ do: target.generate-rsa-key-pair, with: { purpose: wrapping, label: transit, id: c0ffee, modulus-bits: 2048 } }';
+  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { target: pkcs11 }\nprepare: [${step}]\n`);
+  await fixture.json('run', 'make.yaml', '--yes');
+}
+
 /** Two keys are enough: one can be in progress after the other has arrived. */
 export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   'classic-to-cloudhsm.yaml': {
@@ -307,6 +317,7 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
     },
     args: ['-i', 'files=keys/*.key', '-i', 'after=shred', '--allow-plaintext'],
   },
+  'delete-wrapping-key.yaml': { prepare: withWrappingPair, args: DELETING_WRAPPING_PAIR },
   'share-keys.yaml': { prepare: withKeyToShare, args: ['-i', 'user=crypto_user4'] },
   'split-wrap-roles.yaml': {
     prepare: (fixture) => {

@@ -7,6 +7,7 @@ import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { type FileServices, fileAction } from '../../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { isOpen } from '../earlier-result.ts';
@@ -28,6 +29,10 @@ export const commitFile = fileAction({
   spec: {
     name: 'commit',
     summary: 'Replace a file by its result of file.reencrypt. The old file stays as NAME.original',
+    predict: ({ path: file }) => [
+      changes('file', file, 'Replace it by its result, NAME.reencrypted'),
+      createsBeside(file, originalPath),
+    ],
     effect: 'create',
     establishes: 'result-in-place',
     undo: [{ action: 'restore', argument: 'path', output: 'original' }],

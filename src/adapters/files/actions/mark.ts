@@ -3,6 +3,7 @@ import { rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
 import { attempt, exists, failure, requireImported } from '../key-file.ts';
@@ -15,6 +16,7 @@ export const markFile = fileAction({
   spec: {
     name: 'mark',
     summary: 'Rename the file of an imported key to NAME.imported. The file still contains the key',
+    predict: ({ path }) => [createsBeside(path, markedName), changes('file', path, 'Rename it')],
     effect: 'change',
     isFinal: true,
     input: object(importedFile),

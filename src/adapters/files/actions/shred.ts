@@ -7,6 +7,7 @@ import { rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
+import { destroys } from '../../../device/kit/predictions.ts';
 import { object } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/write-file.ts';
 import { attempt, exists, requireImported, shredIfThere } from '../key-file.ts';
@@ -20,6 +21,7 @@ export const shredFile = fileAction({
   spec: {
     name: 'shred',
     summary: 'Overwrite and delete the file of an imported key. Disks, snapshots and backups may keep older copies',
+    predict: ({ path }) => [destroys('file', path)],
     effect: 'destroy',
     pointOfNoReturn: true,
     isFinal: true,

@@ -5,6 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, block, done } from '../../../device/kit/action.ts';
+import { changes, REWRITTEN } from '../../../device/kit/predictions.ts';
 import { namesAndMore } from '../../../encoding/wording.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
@@ -26,6 +27,7 @@ export const writeManifest = fileAction({
   spec: {
     name: 'write-manifest',
     summary: 'Write a manifest again with the keys, algorithms and IVs that its files have now',
+    predict: ({ path: file }) => [changes('file', file, REWRITTEN)],
     effect: 'change',
     isRewritten: true,
     input: object({ manifest: required(path('the old manifest')), path: required(path('the new manifest')) }),

@@ -6,6 +6,7 @@ import { type FilesConnection, fileAction } from '../../../device/built-in/conne
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import {
   CLOUD_SERVICES,
@@ -95,6 +96,10 @@ export const writePackage = fileAction({
   spec: {
     name: 'write-package',
     summary: 'Write a wrapped key as a BYOK package for another cloud, and next to it the command that uploads it',
+    predict: ({ path: base, service }) =>
+      typeof base === 'string' && typeof service === 'string'
+        ? packagePaths(base, service).map((file) => creates('file', file))
+        : [creates('file', undefined)],
     effect: 'change',
     unique: ['path', 'name'],
     establishes: 'package',
@@ -102,7 +107,6 @@ export const writePackage = fileAction({
     input,
     outputs: { path: text('the package'), name: text('the name of the new key') },
   },
-  writes: ({ path: base, service }) => (base === undefined || service === undefined ? [] : packagePaths(base, service)),
   async preview(_connection, args) {
     const { path: base, service } = args;
     if (base === undefined || service === undefined) return [];

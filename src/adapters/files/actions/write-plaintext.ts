@@ -2,6 +2,7 @@
 import { lstat, rm } from 'node:fs/promises';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey } from '../../../keys/clear-key.ts';
 import { object, path, required } from '../../../schema/shape.ts';
@@ -24,6 +25,7 @@ export const writePlaintext = fileAction({
   spec: {
     name: 'write-plaintext',
     summary: 'Write a key in plaintext to a file that only its owner can read. An existing file is never replaced',
+    predict: ({ path: file }) => [creates('file', file)],
     effect: 'change',
     unique: ['path'],
     leaves: 'path',
@@ -34,7 +36,6 @@ export const writePlaintext = fileAction({
     }),
     outputs: { path: text('the path of the new file') },
   },
-  writes: ({ path: file }) => (file === undefined ? [] : [file]),
   async preview(_connection, { path: file }) {
     if (file === undefined) return [];
     if (await exists(file))

@@ -2,6 +2,7 @@
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, note } from '../../../device/kit/action.ts';
+import { changes, creates, REWRITTEN } from '../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { readRegularFile } from '../../../storage/read-file.ts';
 import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
@@ -28,6 +29,7 @@ export const writeFile = fileAction({
     name: 'write',
     summary:
       'Write a public key, certificates or a wrapped key to a file. A file that another run or person has written stays as it is',
+    predict: ({ path: file, replace }) => [replace === true ? changes('file', file, REWRITTEN) : creates('file', file)],
     effect: 'change',
     unique: ['path'],
     establishes: 'package',
@@ -39,7 +41,6 @@ export const writeFile = fileAction({
     }),
     outputs: { path: text('the path of the new file') },
   },
-  writes: ({ path: file }) => (file === undefined ? [] : [file]),
   async preview(_connection, { path: file, replace }) {
     if (file === undefined) return [];
     if (replace === true || !(await exists(file))) return await folderFindings(file);

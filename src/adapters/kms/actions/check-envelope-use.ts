@@ -8,6 +8,7 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Violation } from '../../../device/adapter.ts';
 import { ABSENT, blocks, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
+import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, optional, withDefault } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
@@ -103,6 +104,7 @@ export const checkEnvelopeUse = kmsAction({
   spec: {
     name: 'check-envelope-use',
     summary: 'Test that a KMS key works for encrypted volumes. This does not prove that it matches its source',
+    predict: leavesNothing,
     effect: 'change',
     input: object({
       key: key('The KMS key'),

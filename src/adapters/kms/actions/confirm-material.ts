@@ -7,6 +7,7 @@
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
 import { artifact, key, optionalArtifact, permanent } from '../../../device/kit/arguments.ts';
+import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
@@ -97,6 +98,7 @@ export const confirmMaterial = kmsAction({
     ...PROOF,
     name: 'confirm-material',
     summary: 'Prove that a KMS key has the same material as the source key, by importing it again',
+    predict: leavesNothing,
     input: object({
       key: key('The KMS key'),
       'wrapped-key': artifact(isWrappedKey, 'The source key, wrapped again'),
@@ -125,6 +127,7 @@ export const confirmClearMaterial = kmsAction({
     ...PROOF,
     name: 'confirm-clear-material',
     summary: 'Prove that a KMS key has the same material as this computer, by importing it again',
+    predict: leavesNothing,
     exposes: 'plaintext',
     input: object({ key: key('The KMS key'), ...CLEAR_FIELDS, control: CONTROL }),
     deviceCalls: { DescribeKey: 2, ImportKeyMaterial: 1 },

@@ -3,6 +3,7 @@
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import {
@@ -26,6 +27,7 @@ export const createAlias = kmsAction({
   spec: {
     name: 'create-alias',
     summary: 'Create an alias for a KMS key',
+    predict: ({ alias }) => [creates('alias', alias)],
     effect: 'create',
     input: object({ alias: required(aliasShape), key: key('The KMS key') }),
     outputs: {

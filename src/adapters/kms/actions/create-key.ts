@@ -6,6 +6,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
 import { applied, block, done, note } from '../../../device/kit/action.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { aliasTarget, CUT_OVER, createAlias, cutOverOf, newAliasProblems } from '../aliases.ts';
@@ -156,6 +157,7 @@ export const createKey = kmsAction({
     name: 'create-key',
     summary: 'Create an empty KMS key that can receive key material',
     effect: 'create',
+    predict: ({ label, like, alias }) => [creates('key', label ?? like), ...(alias ? [creates('alias', alias)] : [])],
     input: CREATION_INPUT,
     outputs: {
       key: { type: 'key', lifetime: 'permanent', description: 'The new KMS key, which has no key material yet' },

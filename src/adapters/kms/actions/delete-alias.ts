@@ -2,6 +2,7 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { optionalKey } from '../../../device/kit/arguments.ts';
+import { destroys } from '../../../device/kit/predictions.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { aliasTarget, findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
@@ -12,6 +13,7 @@ export const deleteAlias = kmsAction({
   spec: {
     name: 'delete-alias',
     summary: 'Delete an alias',
+    predict: ({ alias }) => [destroys('alias', alias)],
     effect: 'destroy',
     input: object({
       alias: required(aliasShape),

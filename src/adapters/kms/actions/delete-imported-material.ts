@@ -5,6 +5,7 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
+import { changes } from '../../../device/kit/predictions.ts';
 import { object } from '../../../schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { describeKey, inWords } from '../locate.ts';
@@ -14,6 +15,7 @@ export const deleteImportedMaterial = kmsAction({
   spec: {
     name: 'delete-imported-material',
     summary: 'Delete the imported material of a KMS key',
+    predict: ({ key: ref }) => [changes('key', ref, 'Delete its material')],
     effect: 'destroy',
     input: object({ key: key('The KMS key') }),
     outputs: {},

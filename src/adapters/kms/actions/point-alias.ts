@@ -8,6 +8,7 @@ import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, markerOf, note } from '../../../device/kit/action.ts';
 import { key, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
+import { changes } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
 import {
@@ -88,6 +89,7 @@ export const pointAlias = kmsAction({
   spec: {
     name: 'point-alias',
     summary: 'Point an alias to a KMS key, so that applications use it',
+    predict: ({ alias }) => [changes('alias', alias, 'Create it, or move it to the new key')],
     effect: 'create',
     input,
     outputs: {

@@ -8,6 +8,7 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
 import { key, permanent } from '../../../device/kit/arguments.ts';
+import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
@@ -92,6 +93,7 @@ export const refuseOtherMaterial = kmsAction({
   spec: {
     name: 'refuse-other-material',
     summary: 'Check that a KMS key refuses other key material',
+    predict: leavesNothing,
     effect: 'change',
     input: object({ key: key('A symmetric or HMAC key that has its key material') }),
     outputs: {

@@ -7,6 +7,7 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { optionalArtifact } from '../../../device/kit/arguments.ts';
+import { changes } from '../../../device/kit/predictions.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { KEY_FILE, namesIn } from '../contents.ts';
@@ -74,6 +75,7 @@ export const writeList = parcelAction({
   spec: {
     name: 'write-list',
     summary: 'List the files that this side has written, and sign the list',
+    predict: () => [changes('list', undefined, 'List the files of the folder')],
     effect: 'change',
     input: object({}),
     outputs: {

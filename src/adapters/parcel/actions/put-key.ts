@@ -6,6 +6,7 @@
 
 import { ABSENT, applied, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, optionalArtifact } from '../../../device/kit/arguments.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { type Certificate, isCertificates } from '../../../formats/certificates/certificates.ts';
 import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText } from '../../../keys/key-record.ts';
@@ -173,6 +174,7 @@ export const putKey = parcelAction({
   spec: {
     name: 'put-key',
     summary: 'Write a wrapped key to a file of the parcel',
+    predict: ({ like }) => [creates('wrapped key', like)],
     effect: 'create',
     establishes: 'packed',
     input,

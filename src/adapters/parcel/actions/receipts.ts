@@ -6,6 +6,7 @@
 import { join } from 'node:path';
 import { ABSENT, applied, block, done } from '../../../device/kit/action.ts';
 import { key, optionalArtifact } from '../../../device/kit/arguments.ts';
+import { changes, creates, REWRITTEN } from '../../../device/kit/predictions.ts';
 import { isCertificates } from '../../../formats/certificates/certificates.ts';
 import { type FingerprintMethod, sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type AttributeName, type KeyRef, labelText } from '../../../keys/key-record.ts';
@@ -14,7 +15,7 @@ import { pathExists } from '../../../storage/write-file.ts';
 import { RECEIPT } from '../contents.ts';
 import { type Packed, revisionOf } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';
-import { ask, askedQuestion, receiptFor, receiptName, writeReceipt } from '../receipts.ts';
+import { ask, askedQuestion, QUESTION, receiptFor, receiptName, writeReceipt } from '../receipts.ts';
 import { parcelAction } from './parcel-action.ts';
 
 const NO_FINGERPRINT = 'it gets no receipt, because its file has no fingerprint to compare it with; pack it again';
@@ -26,6 +27,7 @@ export const confirmKey = parcelAction({
   spec: {
     name: 'confirm-key',
     summary: 'Write a receipt: the key is on the device, and was compared with its file',
+    predict: ({ key: ref }) => [creates('receipt', ref)],
     effect: 'change',
     establishes: 'receipt',
     input: object({ key: key('The key in the parcel'), arrived: key('The same key on the device') }),
@@ -176,6 +178,7 @@ export const askAgain = parcelAction({
   spec: {
     name: 'ask',
     summary: 'Ask the other place whether it still has the keys. Its next receipts answer this question',
+    predict: () => [changes('question', QUESTION, REWRITTEN)],
     effect: 'change',
     input: object({}),
     outputs: {},

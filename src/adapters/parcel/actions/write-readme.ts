@@ -1,6 +1,7 @@
 /** write-readme explains the folder to people who find it without keyferry. */
 
 import { ABSENT, done } from '../../../device/kit/action.ts';
+import { changes, REWRITTEN } from '../../../device/kit/predictions.ts';
 import { object, withDefault } from '../../../schema/shape.ts';
 import { textAsWritten } from '../carried-files.ts';
 import { KEY_FILE, withPauses } from '../contents.ts';
@@ -21,6 +22,7 @@ export const writeReadme = parcelAction({
   spec: {
     name: 'write-readme',
     summary: 'Write README.txt, which says how to open the keys without keyferry',
+    predict: () => [changes('description', README_FILE, REWRITTEN)],
     effect: 'change',
     establishes: 'backup',
     input: object({

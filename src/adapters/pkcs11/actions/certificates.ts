@@ -11,6 +11,7 @@ import { ABSENT, applied, block, done, note } from '../../../device/kit/action.t
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { type Certificate, type Certificates, isCertificates } from '../../../formats/certificates/certificates.ts';
 import type { Difference } from '../../../keys/differences.ts';
 import type { KeyRef, ObjectClass } from '../../../keys/key-record.ts';
@@ -150,6 +151,7 @@ export const importCertificates = pkcs11Action({
     name: 'import-certificates',
     followsNewName: true,
     summary: 'Create the certificates of a key that the device does not have yet',
+    predict: ({ like }, { isMissing }) => (isMissing ? [creates('certificate chain', like)] : []),
     effect: 'create',
     input: object({
       certificates: artifact(isCertificates, 'The certificates from export-certificates'),

@@ -8,9 +8,10 @@ import type { Violation } from '../../../device/adapter.ts';
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import { block, done, type Source } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
+import { creates } from '../../../device/kit/predictions.ts';
 import { fingerprintOf } from '../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
-import { inWords } from '../../../keys/key-record.ts';
+import { inWords, labelText } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { pkcs11Creation, type Target } from '../objects/creation.ts';
@@ -34,6 +35,12 @@ function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; re
     label: like.newName?.label === undefined ? own.label : label,
   };
   return { classes: ['public'], type, ...name } as const satisfies Target;
+}
+
+function labelOfHalf({ like, ...others }: Partial<Parameters<typeof targetOf>[0]>): string | undefined {
+  if (like === undefined) return undefined;
+  const { label } = targetOf({ ...others, like });
+  return labelText(label) ?? label;
 }
 
 /** If the source has no public object, the uses of the public key follow from those of the private key. */
@@ -69,6 +76,8 @@ export const importPublicHalf = pkcs11Creation({
     name: 'import-public-half',
     followsNewName: true,
     summary: 'Create the public key of a private key from another device, if it is missing',
+    predict: (args, { isMissing }) =>
+      isMissing || args.like === undefined ? [creates('public key', labelOfHalf(args))] : [],
     input: object({
       'public-key': artifact(isPublicKey, 'The public key'),
       like: key('The private key. The public key gets its id, its label and the matching uses, unless it has its own'),

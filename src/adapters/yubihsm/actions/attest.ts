@@ -6,6 +6,7 @@
 import { X509Certificate } from 'node:crypto';
 import { ABSENT, blocks, done } from '../../../device/kit/action.ts';
 import { key, optionalKey, permanent } from '../../../device/kit/arguments.ts';
+import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { getOpaque, signAttestationCertificate, unpackedCertificate } from '../commands/objects.ts';
@@ -69,6 +70,7 @@ export const attest = yubihsmAction({
   spec: {
     name: 'attest',
     summary: 'Get a certificate about the origin and rights of a key from the device, and check it',
+    predict: leavesNothing,
     // The certificate is evidence that must outlive the device, and the journal keeps only the outputs of steps that
     // change something. Repeating the call is safe.
     effect: 'change',

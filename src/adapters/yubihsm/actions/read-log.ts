@@ -7,6 +7,7 @@
 import type { Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, blocks, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
+import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { object, optional, required, withDefault } from '../../../schema/shape.ts';
 import {
   type DeviceLog,
@@ -129,6 +130,7 @@ export const readLog = yubihsmAction({
   spec: {
     name: 'read-log',
     summary: "Read the device's audit log and check that its entries follow each other",
+    predict: leavesNothing,
     // Evidence must be in the journal, which keeps only the outputs of steps that change something. This action changes
     // nothing, so it may be repeated.
     effect: 'change',

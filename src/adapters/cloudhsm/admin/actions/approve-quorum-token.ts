@@ -7,6 +7,7 @@
 
 import { ABSENT, applied, blocks, done } from '../../../../device/kit/action.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
+import { changes } from '../../../../device/kit/predictions.ts';
 import type { KeyferryError } from '../../../../errors/keyferry-error.ts';
 import { object, optional, path } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
@@ -84,6 +85,7 @@ export const approveQuorumToken = adminAction({
   spec: {
     name: 'approve-quorum-token',
     summary: 'Collect the officers’ signatures of a token for an M-of-N quorum. The run waits for them',
+    predict: ({ token }) => [changes('file', token, 'Add the signatures to the quorum token')],
     effect: 'change',
     input: object({
       token: tokenPath,

@@ -6,6 +6,7 @@
 
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
+import { changes } from '../../../../device/kit/predictions.ts';
 import { Secret } from '../../../../keys/secret.ts';
 import { object, optional } from '../../../../schema/shape.ts';
 import { sameUser } from '../admin-tool.ts';
@@ -50,6 +51,7 @@ export const changePassword = adminAction({
   spec: {
     name: 'change-password',
     summary: 'Give a user a new password',
+    predict: ({ username: name }) => [changes('user', name, 'Change the password')],
     effect: 'change',
     input: object({
       username: username('Name of the user'),

@@ -5,6 +5,7 @@
 
 import type { Expectation, Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
+import { creates } from '../../../../device/kit/predictions.ts';
 import { object } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, reconcileInSession } from '../officer-session.ts';
@@ -45,6 +46,7 @@ export const createUser = adminAction({
   spec: {
     name: 'create-user',
     summary: 'Create a user on the cluster',
+    predict: ({ username: name }) => [creates('user', name)],
     effect: 'create',
     input: object({ username: username('Name of the new user'), role, password: newPassword, approval }),
     outputs: { user: { type: 'string', lifetime: 'permanent', description: 'The name, in lower case' } },

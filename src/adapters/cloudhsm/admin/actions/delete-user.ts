@@ -2,6 +2,7 @@
 
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
+import { destroys } from '../../../../device/kit/predictions.ts';
 import { object } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { activeToken, changeInSession, reconcileInSession } from '../officer-session.ts';
@@ -19,6 +20,7 @@ export const deleteUser = adminAction({
   spec: {
     name: 'delete-user',
     summary: 'Delete a user from the cluster',
+    predict: ({ username: name }) => [destroys('user', name)],
     effect: 'destroy',
     input: object({ username: username('Name of the user'), role, approval }),
     outputs: {},

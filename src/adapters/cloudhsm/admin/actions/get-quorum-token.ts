@@ -6,6 +6,7 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ABSENT, blocks, done } from '../../../../device/kit/action.ts';
+import { creates, createsBeside } from '../../../../device/kit/predictions.ts';
 import { object } from '../../../../schema/shape.ts';
 import { fileError } from '../../../../storage/write-file.ts';
 import { adminAction } from '../administration.ts';
@@ -17,6 +18,7 @@ export const getQuorumToken = adminAction({
   spec: {
     name: 'get-quorum-token',
     summary: 'Wait for a token that an M-of-N quorum of officers can sign',
+    predict: ({ file }) => [creates('file', file), createsBeside(file, toSignFile)],
     effect: 'change',
     input: object({ service: service(['user', 'quorum', 'registration']), file: tokenPath }),
     outputs: {
