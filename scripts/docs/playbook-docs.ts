@@ -4,6 +4,7 @@
  */
 
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
+import { FUNCTIONS, LOOPS, METHODS } from '../../src/playbook/cel-rules.ts';
 import { MIGRATION } from '../../src/playbook/migration-file.ts';
 import { CANARY, PLAYBOOK, STEP, STEP_OR_GROUP } from '../../src/playbook/shape.ts';
 import { COUNT_TYPES, ITEM_FIELDS, KEY_FIELDS, ROW_FIELDS } from '../../src/playbook/symbols.ts';
@@ -22,6 +23,7 @@ export function generatePlaybookDocs(): GeneratedFile {
     step: shapeTable(STEP, new Map(), 'field'),
     canary: shapeTable(CANARY, new Map(), 'field'),
     names: names(),
+    functions: functions(),
     contracts: contracts(),
   });
 }
@@ -57,4 +59,15 @@ function names(): string {
 | \`item.FIELD\` | In \`each\`, if the playbook works on files | ${typed(ITEM_FIELDS)} |
 | \`item.COLUMN\` | In \`each\`, if a manifest lists the files | ${columns} (text) |
 | The counts of the run | In \`stop-when\` | ${typed(COUNT_TYPES)} |`;
+}
+
+function functions(): string {
+  const listed = (all: readonly string[]): string => all.map((name) => `\`${name}\``).join(', ');
+  return [
+    '| kind | example | names |',
+    '|---|---|---|',
+    `| Functions | \`size(key.label)\` | ${listed(FUNCTIONS)} |`,
+    `| Methods of texts, lists and bytes | \`key.label.substring(4)\` | ${listed(METHODS)} |`,
+    `| Loops over a list | \`["a-", "b-"].exists(p, key.label.startsWith(p))\` | ${listed(LOOPS)} |`,
+  ].join('\n');
 }

@@ -6,6 +6,7 @@ import type { AdapterSpec } from '../../src/device/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../../src/device/built-in/built-ins.ts';
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
+import { BLOCKS } from '../../src/playbook/steps.ts';
 import type { ObjectShape } from '../../src/schema/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { type JsonSchema, objectSchema, shapeSchema } from './shape-schema.ts';
@@ -13,7 +14,6 @@ import { type JsonSchema, objectSchema, shapeSchema } from './shape-schema.ts';
 type AdapterSpecs = Readonly<Record<string, AdapterSpec>>;
 
 export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
-  const rules = argumentRules({ ...adapters, ...CONTRACTS });
   const elsewhere = new Map([
     [STEP, { $ref: '#/$defs/step' }],
     [CANARY, { $ref: '#/$defs/canary' }],
@@ -29,15 +29,50 @@ export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
     title: 'keyferry playbook',
     ...root,
     properties: { ...asObject(root.properties), devices },
+    ...onlyKnownActions({ ...adapters, ...CONTRACTS }),
     $defs: {
+      known: knownStep({ ...adapters, ...CONTRACTS }),
       // Validators copy a definition without references to each of its uses. That is more code than they can run.
-      step: { ...step, properties: { ...asObject(step.properties), do: { $ref: '#/$defs/do' } }, allOf: rules },
-      do: asObject(step.properties).do,
+      step: { ...step, properties: { ...asObject(step.properties), do: { $ref: '#/$defs/do' } } },
+      do: { ...asObject(asObject(step.properties).do), examples: completions(adapters) },
       canary: { ...objectSchema(CANARY), description: CANARY.description, $ref: '#/$defs/step' },
     },
   };
   return { path: 'schema/playbook.schema.json', text: `${JSON.stringify(schema, null, 2)}\n` };
 }
+
+/** An external adapter can have any action and argument. So these are checked only if all adapters are built in. */
+function onlyKnownActions(adapters: AdapterSpecs): JsonSchema {
+  const known = { $ref: '#/$defs/known' };
+  const blocks = BLOCKS.map((block) => [block, { items: known }]);
+  return {
+    if: { properties: { devices: { additionalProperties: { enum: Object.keys(adapters) } } } },
+    // biome-ignore lint/suspicious/noThenProperty: `then` is JSON Schema's own word
+    then: { properties: { ...Object.fromEntries(blocks), canary: known } },
+  };
+}
+
+const builtInCalls = (): readonly string[] =>
+  BUILT_IN_ROLES.flatMap((role) => Object.keys(builtInSpecs(role, files)).map((action) => `${role}.${action}`));
+
+const actionNames = (adapters: AdapterSpecs): readonly string[] =>
+  [...new Set(Object.values(adapters).flatMap(({ actions }) => Object.keys(actions)))].sort();
+
+function knownStep(adapters: AdapterSpecs): JsonSchema {
+  const ofDevices = `(?!(${BUILT_IN_ROLES.join('|')})\\.)[^.]+\\.(${actionNames(adapters).join('|')})`;
+  const calls = [...builtInCalls().map((call) => call.replace('.', '\\.')), ofDevices];
+  const known = { $ref: '#/$defs/known' };
+  return {
+    properties: { do: { pattern: `^(${calls.join('|')})$` }, steps: { items: known }, rollback: known },
+    allOf: argumentRules(adapters),
+  };
+}
+
+/** A schema cannot read the roles of a playbook, so editors offer the actions with the two usual roles. */
+const completions = (adapters: AdapterSpecs): readonly string[] => [
+  ...['source', 'target'].flatMap((role) => actionNames(adapters).map((action) => `${role}.${action}`)),
+  ...builtInCalls(),
+];
 
 /**
  * Roles are the author's names, so an action is known by what follows the dot; adapters that differ in it give

@@ -2,10 +2,11 @@
 import { loadAdapters } from '../../src/session/project/registry.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { generateDevicesSchema } from './devices-schema.ts';
+import { generateMigrationSchema } from './migration-schema.ts';
 import { generatePlaybookSchema } from './playbook-schema.ts';
 
 const ADAPTERS = await loadAdapters();
 
 export function generateSchemas(): readonly GeneratedFile[] {
-  return [generatePlaybookSchema(ADAPTERS), generateDevicesSchema(ADAPTERS)];
+  return [generatePlaybookSchema(ADAPTERS), generateDevicesSchema(ADAPTERS), generateMigrationSchema()];
 }

@@ -284,9 +284,10 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .command('validate')
     .summary('check playbooks and list all problems')
     .description(
-      'Checks playbooks and lists all problems, each as file:line:column. Needs no device. Exit code 2 if a playbook has problems.',
+      'Checks playbooks and lists all problems, each as file:line:column, and warns of likely mistakes. Needs no device. Exit code 2 if a playbook has problems.',
     )
     .argument('<PLAYBOOK...>', PLAYBOOK_ARGUMENT)
+    .option('--strict', 'exit with code 2 also if there are only warnings')
     .addHelpText('after', example('keyferry validate playbook.yaml'))
     .action(
       execute(shell, async (command, files: readonly string[]) =>

@@ -10,7 +10,6 @@ import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Playbook } from './model.ts';
-import { ACTION_PATTERN } from './shape.ts';
 import { entriesOf, fieldOf, fromJson, itemsOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { RESERVED_ROLES } from './symbols.ts';
 
@@ -82,7 +81,11 @@ export function readRoles(
 export function readAction(step: SourceNode, roles: Roles, problems: Problems): ActionCallSite | undefined {
   const node = fieldOf(step, 'do');
   const text = textOf(node);
-  if (node?.kind !== 'scalar' || text === undefined || !new RegExp(ACTION_PATTERN).test(text)) return undefined;
+  if (node === undefined || node.kind === 'broken') return undefined;
+  if (node.kind !== 'scalar' || text === undefined || !/^[^.]+\.[^.]+$/.test(text)) {
+    problems.add(node.place, 'do must name a device and its action', 'write for example: cluster.unwrap-key');
+    return undefined;
+  }
   const { target, action } = callOf(text);
   const builtIn = BUILT_IN_ROLES.includes(target) ? builtInSpecs(target, roles.files) : undefined;
   const role = roles.devices.get(target);

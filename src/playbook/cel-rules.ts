@@ -10,8 +10,8 @@ import { type Context, firstName, NameResolver, pathOf, type Report } from './ce
 import type { Reference } from './model.ts';
 import { COUNT_NAMES, ROOT_NAMES, type Symbols, type View } from './symbols.ts';
 
-const FUNCTIONS = ['size', 'int', 'double', 'string', 'bool', 'bytes', 'has'];
-const METHODS = [
+export const FUNCTIONS = ['size', 'int', 'double', 'string', 'bool', 'bytes', 'has'];
+export const METHODS = [
   'startsWith',
   'endsWith',
   'contains',
@@ -30,7 +30,7 @@ const METHODS = [
   'string',
   'at',
 ];
-const LOOPS = ['all', 'exists', 'exists_one', 'map', 'filter'];
+export const LOOPS = ['all', 'exists', 'exists_one', 'map', 'filter'];
 /** Methods that are allowed between a name and `.matches()`, because they never make the text longer. */
 const SHORTENING = ['lowerAscii', 'upperAscii', 'trim', 'substring'];
 

@@ -73,6 +73,12 @@ function operandsOf(ast: ASTNode): readonly string[] {
   return ast.op === '&&' ? partsOf(ast) : [];
 }
 
+const OPERATORS: Readonly<Record<string, string>> = { and: '&&', or: '||', not: '!' };
+
+/** Keeps the offsets of all other characters. */
+const withoutStrings = (source: string): string =>
+  source.replace(/"[^"]*"?|'[^']*'?|[“„«‘].*/g, (text) => ' '.repeat(text.length));
+
 function parse(source: string, world: CelEnvironment, report: Report): ParseResult | undefined {
   try {
     return world.environment.parse(source);
@@ -80,7 +86,10 @@ function parse(source: string, world: CelEnvironment, report: Report): ParseResu
     if (!(error instanceof ParseError)) throw error;
     const offset = Math.min(error.range?.start ?? 0, source.length);
     const isQuote = /^[“”„«»‘’‚]/.test(source.slice(offset));
-    if (/^[^\S \t\r\n]/.test(source.slice(offset)))
+    const word = /(?<![\w.])(and|or|not)\b/i.exec(withoutStrings(source));
+    if (word !== null)
+      report(word.index, `${word[0]} is no operator in CEL`, `write ${OPERATORS[word[0].toLowerCase()]}`);
+    else if (/^[^\S \t\r\n]/.test(source.slice(offset)))
       report(offset, 'this is a no-break space', 'replace it with an ordinary space');
     else report(offset, lowerFirst(error.summary), isQuote ? 'write straight quotes: "…"' : undefined);
     return undefined;

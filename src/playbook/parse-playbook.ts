@@ -17,7 +17,7 @@ import { checkShape } from './check-shape.ts';
 import { bothHold, compileCondition } from './condition.ts';
 import { readInputs } from './declared-inputs.ts';
 import type { Expression, InputSpec, Json, Over, Playbook, Policy, Step } from './model.ts';
-import { ARGUMENT, CONDITION, FILE_PATTERN, MANIFEST_PATH, PLAYBOOK, STEP_OR_GROUP } from './shape.ts';
+import { ACTION, ARGUMENT, CONDITION, FILE_PATTERN, MANIFEST_PATH, PLAYBOOK, STEP_OR_GROUP } from './shape.ts';
 import {
   entriesOf,
   entryOf,
@@ -42,7 +42,7 @@ interface Loaded {
   readonly files?: FilesAdapter | undefined;
 }
 
-const EXPRESSION_KEYS = ['when', 'where', 'stop-when'];
+export const EXPRESSION_KEYS = ['when', 'where', 'stop-when'];
 const PINNED = 'pinned playbook';
 
 /** Loads a playbook from a file. Throws `file-unreadable` or `playbook-invalid`. */
@@ -85,9 +85,15 @@ function compileRoot(root: SourceNode, { adapters, files }: Loaded, problems: Pr
     problems.add(root.place, 'this is a devices file, not a playbook; pass it with --devices');
     return undefined;
   }
+  const foreign = entryOf(root, 'steps') ?? entryOf(root, 'tasks');
+  if (foreign !== undefined) {
+    const hint = 'write the steps for every key under each, and those that run once under prepare or finally';
+    problems.add(foreign.keyPlace, `a playbook has no field ${foreign.key}`, hint);
+    return undefined;
+  }
   checkShape(root, PLAYBOOK, {
     problems,
-    elsewhere: new Set([ARGUMENT, STEP_OR_GROUP, CONDITION, FILE_PATTERN, MANIFEST_PATH]),
+    elsewhere: new Set([ACTION, ARGUMENT, STEP_OR_GROUP, CONDITION, FILE_PATTERN, MANIFEST_PATH]),
   });
   if (root.kind !== 'map') return undefined;
   const roles = { devices: readRoles(fieldOf(root, 'devices'), adapters, problems), files };

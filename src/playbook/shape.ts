@@ -7,7 +7,7 @@ import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
 import { ANYTHING, type ObjectShape, optional, required, type Shape, withDefault } from '../schema/shape.ts';
 import { IDENTIFIER_PATTERN, KEBAB_PATTERN } from './symbols.ts';
 
-export const ACTION_PATTERN = '^[a-z][a-z0-9_-]*\\.[a-z][a-z0-9-]*$';
+const ACTION_PATTERN = '^[a-z][a-z0-9_-]*\\.[a-z][a-z0-9-]*$';
 
 /** A CEL expression without `${{ }}`. condition.ts compiles it. */
 export const CONDITION: Shape = { kind: 'string', description: 'a CEL expression that is true or false' };
@@ -31,7 +31,8 @@ const name: Shape = {
   pattern: KEBAB_PATTERN,
   description: 'words in lower case, joined by hyphens',
 };
-const action: Shape = {
+/** actions.ts checks it, and can then suggest the right name. */
+export const ACTION: Shape = {
   kind: 'string',
   pattern: ACTION_PATTERN,
   description: 'the device and its action, for example cluster.unwrap-key',
@@ -56,7 +57,7 @@ const retry: ObjectShape = {
 const rollback: ObjectShape = {
   kind: 'object',
   description: 'the action that undoes this step',
-  fields: { do: required(action), with: optional(ARGUMENTS) },
+  fields: { do: required(ACTION), with: optional(ARGUMENTS) },
 };
 
 export const STEP: ObjectShape = {
@@ -68,7 +69,7 @@ export const STEP: ObjectShape = {
       pattern: '^[^\\x00-\\x1f]{1,120}$',
       description: 'one short line that says in plans what the step is for',
     }),
-    do: required(action),
+    do: required(ACTION),
     with: optional(ARGUMENTS),
     when: optional(CONDITION),
     otherwise: optional({
@@ -111,7 +112,7 @@ export const STEP: ObjectShape = {
 export const CANARY: ObjectShape = {
   kind: 'object',
   description: 'generates a throw-away key, which goes through all steps before the first real key',
-  fields: { do: required(action), with: optional(ARGUMENTS), timeout: optional({ kind: 'duration' }) },
+  fields: { do: required(ACTION), with: optional(ARGUMENTS), timeout: optional({ kind: 'duration' }) },
 };
 
 const input: ObjectShape = {

@@ -3,14 +3,16 @@
  * the arguments and settings are compiled.
  */
 
+import { isContract } from '../device/kit/contracts.ts';
 import { parseDuration } from '../schema/duration.ts';
+import { nearest } from '../schema/nearest.ts';
 import { type ActionCallSite, type Roles, readAction } from './actions.ts';
 import { compileFields, compileTemplate, type TemplateTools } from './arguments.ts';
 import { autoMechanism } from './auto-mechanism.ts';
 import { checkShape } from './check-shape.ts';
 import { compileCondition } from './condition.ts';
 import type { Approval, Block, Expression, Retry, RollbackCall, Step, Template } from './model.ts';
-import { ARGUMENT, CONDITION, GROUP, STEP } from './shape.ts';
+import { ACTION, ARGUMENT, CONDITION, GROUP, STEP } from './shape.ts';
 import { entryOf, fieldOf, itemsOf, numberOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { INPUTS_ONLY, type StepSymbol, stepIdProblem } from './symbols.ts';
 
@@ -25,7 +27,7 @@ export interface StepDraft {
 
 export const BLOCKS = ['prepare', 'each', 'after-each', 'finally'] as const satisfies readonly Block[];
 
-const COMPILED_LATER = new Set([ARGUMENT, CONDITION]);
+const COMPILED_LATER = new Set([ACTION, ARGUMENT, CONDITION]);
 
 /**
  * Reads the ids and actions of a block, with the steps of groups in their place. Adds the steps that have an id to
@@ -66,7 +68,7 @@ export function compileStep(draft: StepDraft, tools: TemplateTools, roles: Roles
   const before = tools.problems.count;
   const when = compileCondition(fieldOf(node, 'when'), tools);
   if (call === undefined) return undefined;
-  const args = compileArguments(node, call, tools);
+  const args = compileArguments(node, call, tools, roles);
   const rollback = compileRollback(node, tools, roles);
   checkSettings(node, call, tools.problems);
   const approval = readApproval(fieldOf(node, 'approval'), tools);
@@ -93,6 +95,7 @@ function compileArguments(
   node: SourceNode,
   call: ActionCallSite,
   tools: TemplateTools,
+  roles: Roles,
 ): Readonly<Record<string, Template>> | undefined {
   const argumentsNode = fieldOf(node, 'with');
   if (argumentsNode?.kind === 'broken') return undefined;
@@ -100,6 +103,16 @@ function compileArguments(
   const place = entryOf(node, 'do')?.value.place ?? node.place;
   const map = argumentsNode ?? { kind: 'map', place, entries: [] };
   const { input } = call.spec;
+  const kind = roles.devices.get(call.target)?.name;
+  const lacking = map.entries.find(({ key }) => !(key in input.fields) && !nearest(key, Object.keys(input.fields)));
+  if (isContract(kind) && lacking !== undefined) {
+    tools.problems.add(
+      lacking.keyPlace,
+      `${call.target} has the contract ${kind}, in which ${call.action} has no argument ${lacking.key}`,
+      `under devices, name an adapter such as pkcs11; keyferry help ${call.action} shows which adapters have the argument`,
+    );
+    return undefined;
+  }
   const auto =
     input.fields.mechanism && map.entries.find(({ key, value }) => key === 'mechanism' && textOf(value) === 'auto');
   if (auto === undefined) return compileFields(map, input, tools)?.entries;
@@ -141,7 +154,7 @@ function compileRollback(node: SourceNode, tools: TemplateTools, roles: Roles): 
   // A rollback undoes the step, so it can use the outputs of that step too.
   const { steps } = tools.view;
   const view = steps === undefined ? tools.view : { ...tools.view, steps: { ...steps, index: steps.index + 1 } };
-  const args = compileArguments(rollback, call, { ...tools, view });
+  const args = compileArguments(rollback, call, { ...tools, view }, roles);
   return args === undefined ? undefined : { ...call, with: args };
 }
 

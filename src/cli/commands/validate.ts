@@ -1,23 +1,29 @@
 /** The command `validate`: lists all problems in playbooks with file, line and column. It needs no device. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
+import { playbookWarnings } from '../../session/project/playbook-warnings.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { CheckedPlaybook } from '../views/validate-view.ts';
 import { showValidation } from '../views/validate-view.ts';
 
-export async function validate(shell: Shell, files: readonly string[], options: CommonOptions): Promise<number> {
+export async function validate(
+  shell: Shell,
+  files: readonly string[],
+  options: CommonOptions & { readonly strict?: boolean },
+): Promise<number> {
   const checked: CheckedPlaybook[] = [];
   for (const file of files) {
     try {
       const playbook = await readPlaybook(file, options, { isOnlyShown: true });
       await sayUnusedFiles(playbook, shell.notice);
-      checked.push({ file, title: playbook.title, error: null });
+      checked.push({ file, title: playbook.title, error: null, warnings: playbookWarnings(file, playbook) });
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
-      checked.push({ file, title: null, error });
+      checked.push({ file, title: null, error, warnings: [] });
     }
   }
   await showValidation(createScreen(shell.io), checked, options.json);
-  return checked.some(({ error }) => error !== null) ? 2 : 0;
+  const hasWarnings = checked.some(({ warnings }) => warnings.length > 0);
+  return checked.some(({ error }) => error !== null) || (options.strict === true && hasWarnings) ? 2 : 0;
 }

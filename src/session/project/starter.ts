@@ -217,13 +217,16 @@ async function writeFiles(dir: string, files: Readonly<Record<string, string>>):
   return written;
 }
 
-const migrationText = (from: string, to: string): string => `# The whole migration. Its devices are in ${DEVICES_FILE}.
+const migrationText = (
+  from: string,
+  to: string,
+): string => `# yaml-language-server: $schema=${packagedSchemas}migration.schema.json
 keyferry: 1
 migration: ${from}-to-${to}
 from: ${from}
 to: ${to}
 
-# Optional:
+# Both devices are in ${DEVICES_FILE}. These fields are optional:
 # keys: keys.xlsx                        # which keys, new names, waves
 # data: data/files.csv                   # files under non-exportable keys
 # leave: leave.csv                       # what stays, who decided, and why

@@ -21,7 +21,7 @@ describe('actions', () => {
     [
       'no action at all',
       step('cluster', ''),
-      '11:9: must match ^[a-z][a-z0-9_-]*\\.[a-z][a-z0-9-]*$ (the device and its action, for example cluster.unwrap-key)',
+      '11:9: do must name a device and its action (write for example: cluster.unwrap-key)',
     ],
     [
       'a name of JavaScript',

@@ -27,6 +27,10 @@ describe('the schema of playbooks', () => {
   test.each(shipped.filter((name) => !name.startsWith('devices.')))('accepts %s', (name) => {
     expect(problemsOf(parseYaml(read(`playbooks/${name}`)))).toEqual([]);
   });
+  test('accepts the actions and arguments of an external adapter', () => {
+    const prepare = [{ do: 'own.polish-key' }, { do: 'own.delete-key', with: { force: true } }];
+    expect(problemsOf({ keyferry: 1, playbook: 'own', devices: { own: 'acme' }, prepare })).toEqual([]);
+  });
   test.each([
     ['an unknown field', { ...main, prepares: [] }],
     ['an adapter that is no text', { ...main, devices: { classic: 7 } }],
@@ -41,6 +45,8 @@ describe('the schema of playbooks', () => {
       'an unknown argument of a built-in',
       withStep({ do: 'verify.same-key', with: { source: '${{ key }}', target: '${{ key }}', how: 'x' } }),
     ],
+    ['an unknown action', withStep({ do: 'cluster.unwarp-key' })],
+    ['an unknown action in a group', withStep({ when: 'true', steps: [{ do: 'file.wirte' }] })],
     ['an action without device', withStep({ do: 'delete-key' })],
     ['an id in a canary', { ...main, canary: { id: 'c', do: 'classic.generate-key' } }],
   ])('refuses %s', (_what, document) => {
@@ -71,4 +77,11 @@ describe('the schema of devices files', () => {
   ])('refuses %s', (_what, document) => {
     expect(problemsOf(document)).not.toEqual([]);
   });
+});
+
+test('the schema of migrations accepts their fields, and no others', () => {
+  const problemsOf = checker('migration');
+  const migration = { keyferry: 1, migration: 'move', from: 'old', to: 'new', inputs: { extractable: true } };
+  expect(problemsOf(migration)).toEqual([]);
+  expect(problemsOf({ ...migration, escrew: 'spare' })).not.toEqual([]);
 });

@@ -1,0 +1,17 @@
+/** Collects the likely mistakes of a valid playbook, for `keyferry validate`. */
+import type { Diagnostic } from '../../errors/diagnostic.ts';
+import { Problems } from '../../errors/problems.ts';
+import { warnOfSteps } from '../../plan/suspect-steps.ts';
+import type { Playbook } from '../../playbook/model.ts';
+import { warnOfTexts } from '../../playbook/suspect-texts.ts';
+import { namedPlaybook } from '../package-files.ts';
+import { treeOf } from './read-devices.ts';
+
+/** `name` is the path or name under which the playbook was read. */
+export function playbookWarnings(name: string, playbook: Playbook): readonly Diagnostic[] {
+  const warnings = new Problems();
+  const root = treeOf(namedPlaybook(name));
+  if (root !== undefined) warnOfTexts(root, playbook, warnings);
+  warnOfSteps(playbook, warnings);
+  return warnings.list();
+}

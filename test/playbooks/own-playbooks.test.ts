@@ -1,0 +1,131 @@
+/** The mistakes that authors of playbooks make show in `validate`, in the plan, or at the end of the run. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { PlaybookFixture, playbooks, withAccount } from '../support/playbooks/playbook-fixture.ts';
+
+const shipped = (name) => readFileSync(join(REPOSITORY, `playbooks/${name}.yaml`), 'utf8');
+const MAIN = shipped('classic-to-cloudhsm');
+const COMPARED = 'source: "${{ key }}", target: "${{ steps.arrived.key }}"';
+const withLabel = (label) => MAIN.replace('      keep: "', (line) => `      label: ${JSON.stringify(label)}\n${line}`);
+const withWhere = (condition) => MAIN.replace('key.class == "secret"', condition);
+const comparing = (source, target) =>
+  MAIN.replace(COMPARED, `source: "\${{ ${source} }}", target: "\${{ ${target} }}"`);
+const withoutFinally = (text) => text.replace(/^finally:.*?\n\n/ms, '');
+
+function withPlaybook(text) {
+  const fixture = new PlaybookFixture();
+  fixture.devices = 'devices.simulated.yaml';
+  fixture.write('mine.yaml', text);
+  return fixture;
+}
+
+async function withKeys(text) {
+  const fixture = withPlaybook(text);
+  await fixture.fill('classic', 2, 0);
+  return fixture;
+}
+
+describe('validate', () => {
+  test('has no warning for a shipped playbook', async () => {
+    const { code, stdout } = await withPlaybook(MAIN).keyferry('validate', '--strict', ...playbooks);
+    expect([code, stdout.match(/^Valid/gm)?.length]).toEqual([0, playbooks.length]);
+  });
+
+  test.each([
+    ['{{ key.label }}', /no expression.*\$\{\{ key.label }}/, withLabel('${{ key.id }}-{{ key.label }}')],
+    ['${key.label}', /no expression/, withLabel('prod-${key.label}')],
+    ['{key.label}', /no expression/, withLabel('prod-{key.label}')],
+    ['key.label', /no expression/, withLabel('key.label')],
+    ['"AES"', /key.type is never "AES".*did you mean aes/, withWhere('key.type == "AES"')],
+    ['"symmetric"', /key.class is never/, withWhere('key.class in ["secret", "symmetric"]')],
+    ['"0xAB"', /lower case/, withWhere('key.id != "0xAB"')],
+    ['1024', /wrapping_bits is never 1024/, withLabel('${{ 1024 == inputs.wrapping_bits ? "a" : "b" }}')],
+    ['steps.pair.public_key', /is on cluster, but/, MAIN.replace('steps.wrapper.key', 'steps.pair.public_key')],
+    ['id: arrived', /no step compares this copy/, comparing('key', 'key')],
+    ['id: arrived', /no step compares this copy/, comparing('steps.wrapper.key', 'steps.pair.public_key')],
+    ['id: pair', /no step deletes the wrapping key/, withoutFinally(MAIN)],
+  ])('warns at %s: %s', async (place, words, text) => {
+    const fixture = withPlaybook(text);
+    const [{ line, column, message, hint }] = (await fixture.json('validate', 'mine.yaml')).playbooks[0].warnings;
+    expect(`${message} ${hint}`).toMatch(words);
+    expect(text.split('\n')[line - 1].slice(column - 1, column - 1 + place.length)).toBe(place);
+    expect((await fixture.keyferry('validate', 'mine.yaml', '--strict')).code).toBe(2);
+  });
+
+  test.each([
+    [/and is no operator in CEL.*&&/, withWhere('key.label != "a or b" and key.encrypt')],
+    [/has no action wrap_key.*did you mean wrap-key/, MAIN.replace('.wrap-key', '.wrap_key')],
+    [/no field steps.*under each/, MAIN.replace(/^each:/m, 'steps:')],
+    [/contract key-target, in which .* no argument label/, withLabel('a').replace(': cloudhsm', ': key-target')],
+  ])('names the cause: %s', async (words, text) => {
+    const { code, stdout } = await withPlaybook(text).keyferry('validate', 'mine.yaml');
+    expect([code, stdout]).toEqual([2, expect.stringMatching(words)]);
+  });
+});
+
+describe('a comparison', () => {
+  test.each([
+    ['steps.arrived.key', 'key', true],
+    ['key', 'key', false],
+    ['steps.arrived.key', 'steps.arrived.key', false],
+    ['steps.wrapper.key', 'steps.pair.public_key', false],
+  ])('of %s with %s proves the copy: %s', async (source, target, isProof) => {
+    const fixture = await withKeys(comparing(source, target));
+    const { code, stdout } = await fixture.keyferry('run', 'mine.yaml', '--yes');
+    expect([code, stdout.includes('no step compares')]).toEqual([0, !isProof]);
+    expect((await fixture.keyferry('report', '--format', 'csv')).stdout.includes(',strong,same')).toBe(isProof);
+  });
+
+  test('by a second import into AWS KMS proves nothing if another key was wrapped', async () => {
+    const other = '{ id: other, do: source.generate-key, with: { type: aes, bits: 256, label: x, extractable: true } }';
+    const fixture = new PlaybookFixture();
+    withAccount(fixture, 'source', 'pkcs11');
+    await fixture.fill('source', 1, 0);
+    const text = shipped('to-kms').replaceAll(/\{\{ key }}(?=",?\s+wrapping-key:)/g, '{{ steps.other.key }}');
+    fixture.write('mine.yaml', `${text}\nprepare: [${other}]\n`);
+    await fixture.json('run', 'mine.yaml', '--yes', '--device', 'target=account');
+    expect((await fixture.keyferry('report', '--format', 'csv')).stdout).not.toContain(',strong,same');
+  });
+});
+
+describe('the plan', () => {
+  test('has the new names on the screen, on the page and in its file', async () => {
+    const fixture = await withKeys(withLabel('prod-${{ key.label }}'));
+    const { stdout } = await fixture.keyferry('plan', 'mine.yaml', '--out', 'saved.plan');
+    expect(stdout).toContain('Created on cluster: 2 secret keys (prod-payments-0001, …)');
+    expect(stdout).toMatch(/Only during the run on cluster: 1 private wrapping key \(classic_wrap\)/);
+    expect((await fixture.keyferry('plan', 'mine.yaml', '--items')).stdout).toContain('prod-payments-0002');
+    await fixture.keyferry('plan', 'mine.yaml', '--out', 'plan.html');
+    expect(readFileSync(join(fixture.dir, 'plan.html'), 'utf8')).toContain('prod-payments-0002');
+    expect((await fixture.json('run', 'saved.plan', '--dry-run')).items[1].effects).toEqual([
+      { fate: 'created', device: 'cluster', what: 'secret key', name: 'prod-payments-0002' },
+    ]);
+  });
+
+  test('says what only the run can know', async () => {
+    const text = withLabel('${{ steps.pair.spki_sha256 }}');
+    const fixture = await withKeys(text.replace('- id: arrived', '$&\n    when: steps.pair.spki_sha256 != ""'));
+    const { stdout } = await fixture.keyferry('plan', 'mine.yaml');
+    expect(stdout).toContain('Created on cluster: at most 2 secret keys (name known only during the run)');
+  });
+});
+
+test.each(['pkcs11', 'yubihsm'])('a wrapping key on %s is named until it is deleted', async (adapter) => {
+  const fixture = new PlaybookFixture();
+  const device = (name) => `  ${name}: { adapter: ${adapter}, driver: simulated, state: state/${name} }\n`;
+  fixture.write('devices.yaml', `devices:\n${device('source')}${device('target')}`);
+  fixture.write('mine.yaml', withoutFinally(shipped('to-hsm')));
+  await fixture.fill('source', 1, 0);
+  const { code, stdout } = await fixture.keyferry('run', 'mine.yaml', '--yes');
+  expect([code, stdout]).toEqual([
+    0,
+    expect.stringMatching(/Created on target: .*private wrapping key \(transit_wrap/),
+  ]);
+  expect((await fixture.keyferry('overview')).stdout).toMatch(/has left \d wrapping keys? on target/);
+  for (const command of new Set(stdout.match(/run delete-wrapping-key [^)]+/g)))
+    await fixture.json(...command.split(' '), '--yes');
+  expect((await fixture.keyferry('overview')).stdout).not.toContain('has left');
+  expect(JSON.stringify([await fixture.keys('source'), await fixture.keys('target')])).not.toContain('transit_wrap');
+});
