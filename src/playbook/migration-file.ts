@@ -96,7 +96,7 @@ export const MIGRATION = object({
   [WITHOUT_SWITCH_OFF]: optional({
     kind: 'boolean',
     description:
-      'true lets retire destroy old keys that cannot be switched off: those of a YubiHSM, and PKCS#11 keys that are not modifiable',
+      'true lets retire destroy old keys that cannot be switched off: those of a YubiHSM or of a device with switch-off: false, and PKCS#11 keys that are not modifiable',
   }),
   inputs: optional({
     kind: 'map',
