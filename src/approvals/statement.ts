@@ -102,9 +102,9 @@ function labelsText(labels: readonly string[], { summary, keyList }: PlanHead): 
 const QUOTED_STATEMENTS = 10;
 
 function quotedTrust({ trustStatements = [] }: PlanHead): readonly string[] {
-  const quoted = trustStatements.slice(0, QUOTED_STATEMENTS).map((sentence) => `-- ${sentence}`);
+  const quoted = trustStatements.slice(0, QUOTED_STATEMENTS);
   const more = trustStatements.length - quoted.length;
-  return more === 0 ? quoted : [...quoted, `-- The plan has ${more} more of these statements.`];
+  return more === 0 ? quoted : [...quoted, `The plan has ${more} more of these statements.`];
 }
 
 /** `labels` are those of the first items that the plan processes. */
@@ -117,19 +117,37 @@ export function subjectOf(
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),
   );
-  const working = plan.workingKeys?.sentences.map((sentence) => `-- ${sentence}`) ?? [];
-  const grounds = plan.grounds?.map((sentence) => `-- ${sentence}`) ?? [];
-  const text = [statement?.join('').trim() ?? [], working, quotedTrust(plan), grounds].flat().join(' ');
+  const own = statement?.join('').trim() || [];
+  const sentences = [own, plan.workingKeys?.sentences ?? [], quotedTrust(plan), plan.grounds ?? []].flat();
+  const paragraphs = sentences.map((sentence) => ascii(sentence.replaceAll('…', '...').replaceAll('’', "'")));
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
-  return {
+  const fields = {
     action: ascii(`${target}.${action}`),
     playbook: ascii(`${plan.playbook} (${plan.title})`),
     devices: ascii(devices.join(', ')) || 'none',
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
-    ...(text === '' ? {} : { statement: ascii(text) }),
   };
+  const lines = Object.entries(fields).flatMap(([name, value]) => folded(`${name}: ${value}`));
+  if (paragraphs.length === 0) return { ...fields, lines };
+  const points = paragraphs.flatMap((paragraph) => folded(`- ${paragraph}`));
+  return { ...fields, statement: paragraphs.join(' -- '), lines: [...lines, 'statement:', ...points] };
+}
+
+const LINE_CHARACTERS = 100;
+
+/** Further lines are indented, so that no label or statement can pass for a field. */
+function folded(text: string): readonly string[] {
+  const lines: string[] = [];
+  // A short quotation stays in one piece, because people search for it.
+  for (const word of text.match(/"[^"]{1,90}"\S*|\S+/g) ?? []) {
+    const last = lines.pop();
+    if (last === undefined) lines.push(word);
+    else if (last.length + 1 + word.length <= LINE_CHARACTERS) lines.push(`${last} ${word}`);
+    else lines.push(last, `  ${word}`);
+  }
+  return lines;
 }
 
 export const hasExpired = (request: Pick<ApprovalRequest, 'expiresAt'>, now: number): boolean =>
@@ -147,20 +165,22 @@ export interface StatementFacts {
 }
 
 /**
- * Returns the text to sign: ASCII, one field per line, each line ended by \n. No value may contain a line break, so two
+ * Returns the text to sign: ASCII, with each line ended by \n. No value may contain a line break, so two
  * different statements never have the same text.
  */
 export function statementText({ run, digest, approver, request }: StatementFacts): string {
   if (request.migrationPlan !== undefined) return planStatementText(request.migrationPlan, approver, request);
-  return textOf(STATEMENT_FORMAT, [
+  const { lines, ...fields }: Partial<ApprovalSubject> = request.about ?? {};
+  const head = textOf(STATEMENT_FORMAT, [
     ['run', run],
     ['step', request.step],
     ['plan', digest],
     ['approver', approver],
     ['nonce', request.nonce],
     ['expires', expiryText(request.expiresAt)],
-    ...Object.entries(request.about ?? {}),
+    ...(lines === undefined ? Object.entries(fields) : []),
   ]);
+  return head + (lines ?? []).map((line) => `${ascii(line)}\n`).join('');
 }
 
 /** The statement for the plan of a migration. Its first line differs, so that it never approves a step of a run. */

@@ -210,6 +210,8 @@ export interface ApprovalSubject {
   readonly labels?: string;
   /** The sentence from the playbook that the approvers sign. */
   readonly statement?: string;
+  /** The fields above, as the approvers sign them. Requests of 0.4.0 and earlier have one line for each field instead. */
+  readonly lines?: readonly string[];
 }
 
 /**
