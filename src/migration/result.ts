@@ -1,6 +1,7 @@
 /** Builds the result of `migrate` and `retire`: the state, the exit code, the open work and the next command. */
 import type { Ledger } from '../ledger/ledger.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
+import { workOf } from '../plan-model/work.ts';
 import type { MigrationDocument, Wait } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
 import { openWorkJson, waitsOf } from '../report/open-work-json.ts';
@@ -61,7 +62,8 @@ export async function conclude(ending: Ending): Promise<MigrationResult> {
   const found = ending.tasksIn?.({ ledger: known.ledger, migration }) ?? [];
   const own = remedied(work, mergeTasks(found, missingSignatures(parts)), migration);
   const waitingFor = waitsOf(own, migration);
-  const { document, exitCode } = documentOf(work, parts, waitingFor);
+  const counting = parts.check ? parts.runs?.filter((run) => !isMadeGood(run, known.ledger)) : parts.runs;
+  const { document, exitCode } = documentOf(work, parts, waitingFor, counting);
   const due = own.filter(({ isDue }) => isDue);
   const progress = ending.progressOf(document, due);
   const standing = standingOf(known, migration, progress);
@@ -92,6 +94,17 @@ function unlistedIn(tasks: readonly Task[], migration: FollowedMigration): Migra
 
 const stoppedRun = ({ runs = [] }: Parts): RunResult | undefined => runs.findLast(({ exitCode }) => exitCode !== 0);
 
+/** True if the only fault of a finished run is that keys have failed, and if those have arrived since. */
+function isMadeGood(result: RunResult, ledger: Ledger): boolean {
+  const { run, state, exitCode, plan, leftovers, counts } = result;
+  const hasOnlyFailedKeys = exitCode === 1 && state === 'done' && leftovers.length + counts.needsAttention === 0;
+  if (!hasOnlyFailedKeys || counts.failed === 0 || !['move', 'replace'].includes(workOf(plan).kind)) return false;
+  // The ledger keeps the newest outcome of a key, so a later success has taken the place of the failure.
+  for (const { outcomes } of ledger.keys())
+    if (outcomes.some((outcome) => outcome.by.run === run && outcome.state === 'failed')) return false;
+  return true;
+}
+
 const isSigning = (run: RunResult): boolean => run.error?.code === 'approval-waiting';
 
 function missingSignatures(parts: Parts): readonly Task[] {
@@ -109,10 +122,11 @@ function documentOf(
   { migration, options, from, to, simulated, requests, publicKeyFiles }: OpenMigration,
   parts: Parts,
   waitingFor: readonly Wait[],
+  counting = parts.runs ?? [],
 ): Pick<MigrationResult, 'document' | 'exitCode'> {
   const { stages = [], runs = [], check = null, ...rest } = parts;
-  const stopped = stoppedRun(parts);
-  const [state, exitCode] = stateOf(parts, waitingFor, options.dryRun);
+  const stopped = stoppedRun({ runs: counting });
+  const [state, exitCode] = stateOf({ stages, runs: counting }, waitingFor, options.dryRun);
   const document = {
     migration: migration.migration,
     from: from.name,
