@@ -1,8 +1,9 @@
 /** Turns the plan file of a migration into stages that may only do what the file has promised. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { orError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
@@ -20,7 +21,7 @@ import {
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { itemName, type Plan, releaseItems } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
-import { inputsOf, type Migration } from '../playbook/migration-file.ts';
+import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
 import { expectDigest } from '../session/runs/ready-run.ts';
 import { newTask, type Task } from '../standing/tasks.ts';
@@ -56,7 +57,12 @@ export class SavedPlan {
     path: string,
     options: MigrationOptions & { readonly expectDigest?: string | undefined },
   ): Promise<SavedPlan> {
-    const plan = await readMigrationPlan(path);
+    const plan = await readMigrationPlan(path).catch((error: unknown) => {
+      if (orError(() => readMigration(path)) instanceof KeyferryError) throw error;
+      throw new KeyferryError('usage', `${path} is the file of a migration, and no saved plan; nothing was done.`, {
+        hint: `Name it with: keyferry migrate --migration ${quotedPath(path)}`,
+      });
+    });
     expectDigest(plan.head, options);
     const { wave } = plan.head;
     if (options.wave !== undefined && options.wave.toLowerCase() !== wave?.toLowerCase())
@@ -224,7 +230,7 @@ export class SavedPlan {
   }
 
   #signaturesTask(why: string): Task {
-    const way = `To write the files to sign, run: keyferry approval-request ${quoted(this.#path)}`;
+    const way = `To write the files to sign, run: keyferry approval-request ${quotedPath(this.#path)}`;
     return newTask('signatures', { remarks: [why, way] });
   }
 }

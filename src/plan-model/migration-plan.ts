@@ -2,7 +2,7 @@
  * The plan of a migration: the plans of all its stages under one digest, which people sign once. When its turn comes,
  * each stage is planned again, and may only do what its saved plan has promised.
  */
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { type KeyRecord, keyKind } from '../keys/key-record.ts';
 import { isConverting, type StageName } from '../playbook/migration-file.ts';
 import type { KeyRow, Listing } from './key-list.ts';
@@ -97,4 +97,4 @@ export function objectType(record: KeyRecord): string {
 
 /** The command that runs the plan file. The cut-over is left out, because its day is another decision. */
 export const runOfPlan = (path: string, { consents }: MigrationPlanHead): string =>
-  `migrate ${quoted(path.startsWith('-') ? `./${path}` : path)}${consents.includes('allow-plaintext') ? ' --allow-plaintext' : ''}`;
+  `migrate ${quotedPath(path)}${consents.includes('allow-plaintext') ? ' --allow-plaintext' : ''}`;

@@ -6,7 +6,7 @@
 
 import { closeSync, readSync } from 'node:fs';
 import { canonicalJson } from '../encoding/canonical-json.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import {
   compactItem,
@@ -287,7 +287,7 @@ function parseHead(text: string, path: string): PlanHead {
   const head = value as Readonly<Record<string, unknown>>;
   if (head.kind === 'migration')
     throw new KeyferryError('plan-format', `${path} is the plan of a whole migration, and not of one playbook`, {
-      hint: `Run it with: keyferry migrate ${quoted(path)}`,
+      hint: `Run it with: keyferry migrate ${quotedPath(path)}`,
     });
   const format = head.format;
   if (typeof format === 'number' && format > PLAN_FORMAT) {

@@ -7,7 +7,8 @@ import { namesAndMore } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
 import { labelHex, labelText } from '../keys/key-record.ts';
-import { isSuccessorColumn, isTrustColumn, type KeyList, type KeyRow } from '../plan-model/key-list.ts';
+import { groupBy } from '../lists-by-key.ts';
+import { areNumbered, isSuccessorColumn, isTrustColumn, type KeyList, type KeyRow } from '../plan-model/key-list.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { readNamedFile } from '../storage/read-file.ts';
 import {
@@ -89,11 +90,14 @@ export async function readKeyList(
 export const isInWave = (row: Pick<KeyRow, 'wave'>, wave: string | undefined): boolean =>
   wave === undefined || row.wave?.toLowerCase() === wave.normalize().toLowerCase();
 
-/** Waves whose names differ only in a number are due in the order of these numbers, and others in that of the list. */
+/** Numbered waves are due in the order of their numbers. Among others, the smallest comes first, as it risks least. */
 export function wavesOf(rows: readonly KeyRow[]): readonly string[] {
-  const waves = [...new Map(rows.flatMap(({ wave }) => (wave ? [[wave.toLowerCase(), wave] as const] : []))).values()];
-  const isNumbered = new Set(waves.map((wave) => wave.toLowerCase().replaceAll(/\d+/g, '0'))).size === 1;
-  return isNumbered ? waves.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })) : waves;
+  const groups = groupBy(
+    rows.flatMap(({ wave }) => wave || []),
+    (wave) => wave.toLowerCase(),
+  );
+  const waves = [...groups.values()].sort((a, b) => a.length - b.length).flatMap((names) => names.slice(-1));
+  return areNumbered(waves) ? waves.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })) : waves;
 }
 
 /** `columns` is null for a list without a heading. */

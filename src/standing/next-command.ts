@@ -8,12 +8,12 @@ import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { dayOf, quantity } from '../encoding/quantities.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { shownName } from '../keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { areNumbered, namedKey } from '../plan-model/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../plan-model/migration-plan.ts';
 import { isRetiring, STAGES } from '../playbook/migration-file.ts';
 import type { Concern, Turn } from './concern.ts';
@@ -23,7 +23,7 @@ import type { OpenWork } from './open-work.ts';
 import type { PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
 import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } from './retirement.ts';
-import { lastWorkOf, verificationsOf } from './run-record.ts';
+import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
 import { isEditedSince } from './verdicts.ts';
@@ -32,6 +32,8 @@ import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
 export const USUAL_KEY = 'operator.pem';
 export const USUAL_EVIDENCE = 'evidence';
 export const NEW_KEY = 'openssl ecparam -name prime256v1 -genkey -noout -out';
+
+const NAMED_WAVES = 12;
 
 export interface NextCommand {
   /** The arguments of `keyferry`. Null if the evidence is signed, and nothing is left. */
@@ -101,7 +103,7 @@ function withUnseenKeys(next: NextCommand, { unseen, migration: { from } }: Situ
 function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {
   if (plan === undefined) return undefined;
   if (plan.head.quorum === 0) return { command: runOfPlan(plan.path, plan.head), before: [] };
-  return { command: `approval-request ${quoted(plan.path)}`, before: [], purpose: 'ask for the signatures' };
+  return { command: `approval-request ${quotedPath(plan.path)}`, before: [], purpose: 'ask for the signatures' };
 }
 
 function wayBack({ migration: { rollbacks, to } }: Situation): NextCommand | undefined {
@@ -116,20 +118,31 @@ function chosenStep({ shownStep }: Progress): NextCommand | undefined {
   return { command: `${withWave(`retire --step ${step}`, wave)}${skipWait ? ' --skip-wait' : ''}`, before: [] };
 }
 
-function unfinishedRun({ known, migration }: Situation): { stage: string; wave: string | undefined } | undefined {
+function unfinishedRun({
+  known,
+  migration,
+}: Situation): { record: RunRecord; stage: string; wave: string | undefined } | undefined {
   const record = known.records.find(({ isOver, plan }) => !isOver && plan.migration?.split('/')[0] === migration.name);
-  return record && { stage: record.plan.migration?.split('/')[1] ?? '', wave: known.wavesOfRuns?.get(record.run) };
+  return (
+    record && { record, stage: record.plan.migration?.split('/')[1] ?? '', wave: known.wavesOfRuns?.get(record.run) }
+  );
 }
 
 function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCommand | undefined {
   const run = unfinishedRun(situation);
   if (run === undefined || !isRetiring(run.stage) || unfinished !== undefined) return undefined;
-  return { command: withWave(`retire --step ${run.stage.at(-1)}`, run.wave), before: [] };
+  const command = withWave(`retire --step ${run.stage.at(-1)}`, run.wave);
+  if (!run.record.approvals.records.some(({ state }) => state === 'waiting')) return { command, before: [] };
+  return {
+    command: `approval-request ${run.record.run}`,
+    before: [`When the approvers have signed, go on with: keyferry ${command}`],
+  };
 }
 
 function migration(situation: Situation, { unfinished, hasWork, plan }: Progress): NextCommand | undefined {
   const run = unfinishedRun(situation);
-  const dueWave = run?.wave ?? firstOpenWave(situation);
+  const choices = run?.wave === undefined ? nextWaves(situation) : [run.wave];
+  const [dueWave] = choices;
   if (unfinished === undefined && dueWave === undefined && run === undefined && !hasWork) return undefined;
   const wave = unfinished === undefined ? dueWave : unfinished.wave;
   const due = unfinished?.due ?? dueIn(situation, wave);
@@ -138,20 +151,26 @@ function migration(situation: Situation, { unfinished, hasWork, plan }: Progress
   // Files are re-encrypted before they are put in place, and people decide about each of the two.
   const option = options.includes('allow-plaintext') ? 'allow-plaintext' : options[0];
   const command = migrateCommand({ wave, planFile: plan?.path });
-  return { command: option === undefined ? command : `${command} --${option}`, before: [], wave };
+  const named = unfinished === undefined ? choices.filter((each) => each !== '') : [];
+  const isUnordered = named.length > 1 && !areNumbered(named);
+  const before = isUnordered
+    ? [`Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`]
+    : [];
+  return { command: option === undefined ? command : `${command} --${option}`, before, wave };
 }
 
 /** A wave that has begun is finished first. Objects without a wave come last, and have the empty name. */
-function firstOpenWave({ known, migration: { choices, old }, waves }: Situation): string | undefined {
+function nextWaves({ known, migration: { choices, old }, waves }: Situation): readonly string[] {
   const open = [...choices.waves, ''].filter((wave) => old === undefined || waves.has(wave.toLowerCase()));
-  if (open.length <= 1) return open[0];
+  if (open.length <= 1) return open;
   const begun = new Set<string | undefined>();
   for (const entry of known.ledger.keys()) {
     const isOwn = entry.locator.serial === old?.device.serial && entry.destroyed === undefined;
     const hasBegun = isOwn && entry.decision === undefined && entry.arrivals.length + entry.outcomes.length > 0;
     if (hasBegun) begun.add(choices.waveOf(namedKey(entry))?.toLowerCase());
   }
-  return open.find((wave) => begun.has(wave.toLowerCase())) ?? open[0];
+  const unfinished = open.find((wave) => begun.has(wave.toLowerCase()));
+  return unfinished === undefined ? open : [unfinished];
 }
 
 const dueIn = ({ waves }: Situation, wave: string | undefined): readonly TaskKind[] =>
@@ -163,7 +182,7 @@ function afterPlan({ wave, planFile = '' }: Invocation, due: readonly TaskKind[]
     return { command: 'check', before: [], wave };
   const file = unusedName(join(dirname(planFile), wave?.replaceAll(/[^\w-]+/g, '-') || 'next'), '.plan');
   const before = [`${planFile} has no more work, so the rest needs a new plan.`];
-  return { command: `${withWave('migrate', wave)} --out ${quoted(file)}`, before, wave };
+  return { command: `${withWave('migrate', wave)} --out ${quotedPath(file)}`, before, wave };
 }
 
 function unusedName(stem: string, ending = ''): string {
@@ -228,8 +247,8 @@ function evidence({ known, migration: { file, from, choices }, settled }: Situat
     before.push(
       `To let keyferry retire destroy the old keys first, add this line to ${file}: ${WITHOUT_SWITCH_OFF}: true`,
     );
-  if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quoted(key)}`);
-  return { command: `evidence --all --key ${quoted(key)} --out ${quoted(unusedName(usual))}`, before };
+  if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);
+  return { command: `evidence --all --key ${quotedPath(key)} --out ${quotedPath(unusedName(usual))}`, before };
 }
 
 /** For a state directory without a migration. Returns the arguments of `keyferry`, or null if nothing is left. */

@@ -1,7 +1,7 @@
 /** Gives each task the lines for `migration.yaml` and the command that settle it. */
 
 import { canReencryptFiles } from '../device/migration-abilities.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { orError } from '../errors/or-error.ts';
 import { allowedChanges, sortedChanges } from '../keys/certificate-changes.ts';
@@ -25,7 +25,7 @@ export const withWave = (command: string, wave: string | undefined): string =>
 /** Returns the arguments that repeat the command. */
 export function migrateCommand({ wave, planFile }: Invocation): string {
   if (planFile === undefined) return withWave('migrate', wave);
-  return `migrate ${quoted(planFile.startsWith('-') ? `./${planFile}` : planFile)}`;
+  return `migrate ${quotedPath(planFile)}`;
 }
 
 export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {

@@ -5,7 +5,7 @@
 
 import { resolve } from 'node:path';
 import { canRetireKeys } from '../device/migration-abilities.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
@@ -57,5 +57,5 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
 export function nextArguments({ migration: { file }, next: { command } }: Standing, folder = '.'): string | null {
   const isFound = resolve(file) === resolve(folder, 'migration.yaml');
   const takesFile = /^(migrate|retire|check)\b/.test(command ?? '');
-  return takesFile && !isFound ? `${command} -m ${quoted(file)}` : command;
+  return takesFile && !isFound ? `${command} -m ${quotedPath(file)}` : command;
 }

@@ -7,7 +7,7 @@ import { createPrivateKey, createPublicKey, type KeyObject, verify } from 'node:
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { quantity } from '../../encoding/quantities.ts';
-import { quoted } from '../../encoding/shell-word.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Secret } from '../../keys/secret.ts';
 import { EVIDENCE_CURVES, keyProblem, MAX_SIGNATURE_BYTES, signatureBytes } from '../../keys/signing-key.ts';
@@ -70,12 +70,14 @@ export async function evidence(
     const isPublic = key.type === 'public' ? '-pubin ' : '';
     await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}, signed.`);
     await screen.result('Give the auditor your public key too, but not together with the folder:');
-    await screen.text(`  openssl pkey ${isPublic}-in ${quoted(keyFile)} -pubout -out operator.pub\n`);
-    await screen.next(`evidence verify ${quoted(out)} --key operator.pub`);
+    await screen.text(`  openssl pkey ${isPublic}-in ${quotedPath(keyFile)} -pubout -out operator.pub\n`);
+    await screen.next(`evidence verify ${quotedPath(out)} --key operator.pub`);
   } else {
     await screen.result(`Evidence of ${nameOf(run)} is in ${shownOut}. It is not signed yet.`);
     await screen.result(`Sign ${shownOut}/${LIST} with the private key: SHA-256 with RSA (PKCS #1 v1.5) or ECDSA.`);
-    await screen.next(`evidence ${run ?? '--all'} --key ${quoted(keyFile)} --out ${quoted(out)} --signature FILE`);
+    await screen.next(
+      `evidence ${run ?? '--all'} --key ${quotedPath(keyFile)} --out ${quotedPath(out)} --signature FILE`,
+    );
   }
   if (timeStamp !== undefined)
     await screen.result(

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { quoted } from '../../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
 import type { Plan, PlanHead } from '../../plan-model/model.ts';
@@ -108,7 +108,7 @@ function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }
     (name) => playbook.inputs[name]?.type === 'secret' && !new RegExp(` -i '?${name}=`).test(given),
   );
   return [
-    `run ${quoted(file.startsWith('-') ? `./${file}` : file)}${given}`,
+    `run ${quotedPath(file)}${given}`,
     ...missing.map((name) => `-i ${name}=prompt`),
     ...(head.override === undefined ? [] : [`--override ${quoted(head.override)}`]),
     ...(head.exposesPlaintext ? ['--allow-plaintext'] : []),

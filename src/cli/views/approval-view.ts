@@ -3,7 +3,7 @@
 import { isUnsigned } from '../../approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
 import { quantity, time } from '../../encoding/quantities.ts';
-import { quoted } from '../../encoding/shell-word.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../plan-model/migration-plan.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
@@ -68,7 +68,7 @@ export class ApprovalView {
   async writtenForPlan(request: PlanApprovalDocument, files: readonly StatementFile[], path: string): Promise<void> {
     if (this.#isJson) return await this.#screen.json({ ...request, requests: files });
     await this.#screen.result(this.#planLine(request));
-    await this.#howToSign(quoted(path), files);
+    await this.#howToSign(quotedPath(path), files);
   }
 
   async takenForPlan(

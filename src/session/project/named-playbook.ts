@@ -9,7 +9,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { canonicalJson } from '../../encoding/canonical-json.ts';
-import { quoted } from '../../encoding/shell-word.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isMigrationPlan, isPlanFile } from '../../plan/plan-file.ts';
 import { unusedFileNotes } from '../../plan-model/model.ts';
@@ -59,7 +59,7 @@ export async function readPlaybook(
   const file = namedPlaybook(name);
   if (await isPlanFile(file))
     throw new KeyferryError('usage', `${file} is a plan, not a playbook.`, {
-      hint: `See it again: keyferry ${isMigrationPlan(file) ? 'migrate' : 'run'} ${quoted(file)} --dry-run`,
+      hint: `See it again: keyferry ${isMigrationPlan(file) ? 'migrate' : 'run'} ${quotedPath(file)} --dry-run`,
     });
   const playbook = await load(file, source);
   const unused = file === name ? [] : await editedCopies(name, source);
@@ -71,7 +71,7 @@ export async function readPlaybook(
       'usage',
       `${name} means the playbook that comes with keyferry, which lacks approvals that ${copy} in this folder asks for; nothing was done.`,
       {
-        hint: `To use your file, write ${copy} in place of ${name}. To go without these approvals, write ${quoted(file)}`,
+        hint: `To use your file, write ${copy} in place of ${name}. To go without these approvals, write ${quotedPath(file)}`,
       },
     );
   }
