@@ -124,6 +124,7 @@ export interface Objection {
   readonly finding: Finding;
   readonly reason: string;
   readonly lost?: readonly string[] | undefined;
+  readonly blocked?: string | undefined;
   readonly changed?: readonly string[] | undefined;
   readonly file?: string | undefined;
   readonly needsNewStatement?: true | undefined;

@@ -3,10 +3,11 @@
  * that appear later, although its author cannot have meant them. So the plan of a destruction names those keys.
  */
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { pathExists } from '../storage/write-file.ts';
-import { ledgerPath, valuesIn, writeLines } from './records.ts';
+import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
 
 const FORMAT = 1;
 
@@ -29,6 +30,24 @@ export async function recordFirstReading(home: string, reading: Reading, keys: r
     for (const { locator, kcv } of keys) yield { name: locatorName(locator), kcv };
   }
   await writeLines(path, 'The keys of a statement', { format: FORMAT, at: Date.now(), ...reading }, lines());
+}
+
+/** Maps each statement to the time of its first reading, in milliseconds since the epoch. */
+export async function firstReadings(home: string): Promise<ReadonlyMap<string, number>> {
+  const times = new Map<string, number>();
+  for (const path of await recordPaths(home, ['statement'])) {
+    try {
+      for await (const head of valuesIn(path)) {
+        const { statement, at } = head as Partial<Reading & { readonly at: number }>;
+        if (statement !== undefined && at !== undefined) times.set(statement, Math.min(at, times.get(statement) ?? at));
+        break;
+      }
+    } catch (error) {
+      // The plan of a destruction reports a damaged file.
+      operatorError(error);
+    }
+  }
+  return times;
 }
 
 /** Returns those of the keys that the device did not have at the first reading. */

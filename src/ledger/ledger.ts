@@ -99,6 +99,8 @@ export class Ledger {
   refresh = (): Promise<void> => Promise.resolve();
   /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
   keysSince: (reading: Reading, keys: readonly KeyRecord[]) => Promise<readonly KeyRecord[]> = async () => [];
+  /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
+  firstReadings: ReadonlyMap<string, number> = new Map();
   /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
   bindTrust: TrustRecord['bind'] = async () => true;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */

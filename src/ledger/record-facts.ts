@@ -186,6 +186,7 @@ function addResult(
         reason,
         lost: result.lost,
         changed: result.changed,
+        blocked: result.blocked,
         file,
         needsNewStatement: result.needsNewStatement,
       }

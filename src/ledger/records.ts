@@ -43,6 +43,10 @@ export interface RecordHead {
   readonly simulated?: readonly string[];
   /** For a check: sentences about its limits, and about what stays behind. Releases before 0.2.1 have none. */
   readonly notes?: readonly string[];
+  /** For a check: true if the device has public keys or certificates of destroyed keys, which count as no objects. */
+  readonly hasRemains?: boolean;
+  /** Those of the notes that matter only when the device can go. Until then, a terminal leaves them out. */
+  readonly laterNotes?: readonly string[];
   /** For a check: `Ledger.editionOf` at its start. Releases before 0.4.1 have none. */
   readonly edition?: string;
   /** For a check: what its cleared objects rest on. Releases before 0.4.1 have none. */
@@ -74,6 +78,8 @@ export interface CheckResult {
   readonly changed?: readonly string[] | undefined;
   /** The copy or successor, if `lost` names users with whom it is not shared. */
   readonly unshared?: Locator | undefined;
+  /** The reason for which the last plan of `migrate` has found no route for the key. */
+  readonly blocked?: string | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
   /** For a key whose successor or copy cannot read its data: the statement that no other data needs it. */
@@ -157,9 +163,9 @@ async function filesIn(home: string): Promise<readonly { readonly path: string; 
     .map((name) => ({ path: join(folder, name), kind: NAME.exec(name)?.[1] }));
 }
 
-/** Returns the paths of all records in the state directory that `readRecord` reads. */
-export async function recordPaths(home: string): Promise<readonly string[]> {
-  return (await filesIn(home)).filter(({ kind }) => isAmong(KINDS, kind)).map(({ path }) => path);
+/** Returns the paths of the records of these kinds. By default, these are all that `readRecord` reads. */
+export async function recordPaths(home: string, kinds: readonly string[] = KINDS): Promise<readonly string[]> {
+  return (await filesIn(home)).filter(({ kind }) => isAmong(kinds, kind)).map(({ path }) => path);
 }
 
 /** Returns `journal-newer` for each further file of the ledger that has an unknown kind or a newer format. */

@@ -10,7 +10,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { formsOfKey } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -21,6 +21,8 @@ import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
 import type { Task } from '../standing/tasks.ts';
+import { blockedKeys } from './blocked-keys.ts';
+import { requireOtherDevices } from './check/check-old-device.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
@@ -42,6 +44,8 @@ export interface FoundStages {
   readonly unplanned: Map<string, Explained>;
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
+  /** Maps the `locatorName` of each key that no route can take to the reason. */
+  readonly blocked: ReadonlyMap<string, string>;
   readonly versions: SeenVersions;
   /** Returns false for a certificate, public key or data object that nobody has to copy now. */
   readonly isNeeded: (object: Locator) => boolean;
@@ -77,6 +81,7 @@ export async function findKeyStages(
   await requireEscrowDevice(work);
   const ledger = await ledgerIn(options.home, options);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
+  requireOtherDevices(survey.source, survey.targets, 'done');
   const records = survey.keys.map(({ record }) => record);
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
@@ -87,6 +92,8 @@ export async function findKeyStages(
   const along = versionsAlong(work, records, isChosen);
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
   const own = chosen.filter(({ record }) => !along.has(record));
+  const blocked = await blockedKeys(work, own, listed);
+  const isBlocked = ({ record }: SurveyedKey): boolean => blocked.size > 0 && blocked.has(locatorName(record.locator));
   const unplanned = new Map(
     own
       .filter(needsStage)
@@ -110,13 +117,17 @@ export async function findKeyStages(
   }
   return {
     // A plan file has its own stages.
-    stages: options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger }),
+    stages: options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked }),
+    blocked,
     unplanned,
     listed,
     versions: new SeenVersions(records, isChosen, witness?.appeared),
     isNeeded,
     manifests,
-    foreseen: foreseenTasks(survey, (key) => fateOf(work, key), { ledger, migration: await followedBy(work, ledger) }),
+    foreseen: foreseenTasks(survey, (key) => (isBlocked(key) ? undefined : fateOf(work, key)), {
+      ledger,
+      migration: await followedBy(work, ledger),
+    }),
     notes: [
       ...cloningNotes(migration, chosen),
       ...lateCorrections(work, chosen, { ledger, serial: survey.targets[0]?.description.serial, listed }),
@@ -183,7 +194,12 @@ async function keyStages(
     along,
     listed,
     ledger,
-  }: Pick<FoundStages, 'listed'> & { readonly ledger: Ledger; readonly along: ReadonlySet<KeyRecord> },
+    isBlocked,
+  }: Pick<FoundStages, 'listed'> & {
+    isBlocked(key: SurveyedKey): boolean;
+    readonly ledger: Ledger;
+    readonly along: ReadonlySet<KeyRecord>;
+  },
 ): Promise<readonly Stage[]> {
   const { migration } = work;
   const groups = groupBy(keys, (key) =>
@@ -192,7 +208,8 @@ async function keyStages(
   const stages: Stage[] = [];
   if (migration.escrow !== undefined) {
     // A key that has moved already gets its escrow copy now.
-    const isMoving = (key: SurveyedKey): boolean => key.route === 'nothing' || playbookFor(work, key) !== undefined;
+    const isMoving = (key: SurveyedKey): boolean =>
+      key.route === 'nothing' || (playbookFor(work, key) !== undefined && !isBlocked(key));
     const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
     const locators = moving.map(({ record }) => record.locator);
     if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));

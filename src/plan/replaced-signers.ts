@@ -7,9 +7,11 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
 import { type Roles, type SignerKind, signerKind } from '../ledger/gate/needs/trust.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
+import { deletesSource } from './routes.ts';
 
 const NAMED = 5;
 
@@ -112,6 +114,25 @@ export async function trustWarnings(items: readonly PlanItem[], planning: Planni
 
 const recordsOf = (items: readonly PlanItem[]): readonly KeyRecord[] =>
   items.flatMap(({ source }) => (source.kind === 'key' ? source.record : []));
+
+/** For a plan that destroys keys: names those whose successors have a CSR, but no certificate. */
+export async function unansweredIn(
+  items: readonly PlanItem[],
+  { playbook, devices }: Planning,
+  ledger: Ledger,
+): Promise<readonly string[]> {
+  if (!playbook.each.some(deletesSource)) return [];
+  const stated = recordsOf(items.filter(({ action, trust }) => action === 'move' && trust !== undefined));
+  const keys = stated
+    .flatMap((key) => ledger.find(key) ?? [])
+    .filter((key) => key.hasRequest && key.isCertified !== true);
+  if (keys.length === 0) return [];
+  return await (await import('../ledger/unanswered-requests.ts')).unansweredRequests(
+    keys,
+    [...devices.values()],
+    ledger,
+  );
+}
 
 /** Returns each statement on which the plan retires signing keys, with the names of these keys. */
 export function trustStatementsIn(items: readonly PlanItem[]): readonly string[] {

@@ -7,7 +7,7 @@ import { isRoutineNote } from '../plan-model/causes.ts';
 import { isEscrow, itemName } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Overview } from '../standing/overview.ts';
-import type { RunRecord } from '../standing/run-record.ts';
+import { lastWorkOf, type RunRecord } from '../standing/run-record.ts';
 import { wordsOf } from '../standing/task-words.ts';
 import type { DeviceVerdict } from '../standing/verdicts.ts';
 import { type AllRuns, allRunsCsv, resultOf, targetDeviceOf } from './all-runs.ts';
@@ -115,9 +115,9 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
   const { overview, verdicts, build } = pageFacts;
   const list = createHash('sha256');
   for await (const line of allRunsCsv(all)) list.update(`${line}\n`);
-  const [first, last] = [records[0], records.at(-1)];
-  const period =
-    first === undefined || last === undefined ? '' : ` · ${time(first.startedAt)} to ${time(last.startedAt)}`;
+  const [first] = records;
+  const end = records.reduce((last, record) => Math.max(last, lastWorkOf(record)), 0);
+  const period = first === undefined ? '' : ` · ${time(first.startedAt)} to ${time(end)}`;
   const waves = wavesOf(latest.all);
   const changes = ownerChanges(all, overview);
   const filled = filledColumns(latest.all);

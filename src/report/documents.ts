@@ -249,6 +249,8 @@ export interface CheckDocument {
   readonly complete: boolean;
   /** Sentences about the limits of the check, about what stays behind, and about decisions. They block nothing. */
   readonly notes: readonly string[];
+  /** Only while the device cannot go: those of the notes that matter once it can. */
+  readonly laterNotes?: readonly string[];
   /** Only if copies lack uses: the value of `allow_lost` that consents to all these losses, and a sentence about it. */
   readonly lostUses?: { readonly allowLost: string; readonly text: string } | undefined;
   readonly counts: Readonly<Record<string, number>>;
@@ -300,6 +302,8 @@ export interface SurveyDocument {
 
 /** Something that is left to do in a migration. */
 export interface OpenTask {
+  /** Only for a task that can wait: a few words, which a terminal shows in place of `text`. */
+  readonly brief?: string | undefined;
   /** The kind of the task, such as `certificates` or `trust`. A later release may add others. */
   readonly what: string;
   /** `keyferry` means that the next command does the task. */

@@ -42,10 +42,13 @@ export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }:
       all: `${successor} Only the old key can read or check what it has protected.`,
       one: 'gets a successor',
     },
-    'replace-pairs': {
-      all: `${successor} Each new key gets a certificate signing request (CSR) for your authority.`,
-      one: 'gets a successor and a CSR',
-    },
+    'replace-pairs':
+      plan.head.inputs.without_csr === true
+        ? { all: successor, one: 'gets a successor' }
+        : {
+            all: `${successor} Each new key gets a certificate signing request (CSR) for your authority.`,
+            one: 'gets a successor and a CSR',
+          },
     objects: {
       all: `will be copied to ${to}. These are certificates, public keys or data objects.`,
       one: `copied to ${to}`,

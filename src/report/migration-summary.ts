@@ -122,10 +122,15 @@ export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Ov
   const signatures =
     rows.length === 0
       ? html`<p>No run has asked for an approval.</p>`
-      : html`<div class="wide"><table><thead><tr><th>Request, with the digest of its plan</th><th>Signed by</th><th>State</th><th>Runs</th></tr></thead>
+      : html`<div class="wide"><table><thead><tr><th>Request, with the digest of its plan</th><th>Signed by, and when the run recorded it</th><th>State</th><th>Runs</th></tr></thead>
 <tbody>${rows}</tbody></table></div>
 <p class="soft">${unasked === 0 ? '' : `${keys(unasked, 'other run')} did not ask for an approval.`}</p>`;
-  const stated = [...statements].map(([text, at]) => [text, at === null ? 'in the files of the migration' : time(at)]);
+  const stated = [...statements].map(([text, at]) => {
+    if (at === null) return [text, 'in the files of the migration'];
+    // A run has the statement from its start on, long before it may destroy a key.
+    const first = records.find(({ plan }) => plan.inputs.elsewhere === text);
+    return [text, time(Math.min(at, first?.startedAt ?? at))];
+  });
   const signers = [...assurances.trust].map(([text, names]) => [text, namesAndMore(names, NAMED_KEYS)]);
   const trusted = signers.length === 0 ? '' : table(['The operator’s statement about trust', 'Signing keys'], signers);
   const working = [...assurances.unused].map(([text, names]) => [text, namesAndMore(names, NAMED_KEYS)]);
@@ -137,5 +142,5 @@ export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Ov
     cutOvers === 0
       ? ''
       : html`<p>With <code>migrate --cut-over</code>, the operator has confirmed that the applications no longer use ${keys(cutOvers, 'replaced key')}.</p>`;
-  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'Recorded'], stated)}${trusted}${unused}${confirmed}`;
+  return html`${signatures}${stated.length === 0 ? '' : table(['The operator’s statement about data that no list names', 'First recorded'], stated)}${trusted}${unused}${confirmed}`;
 }

@@ -38,7 +38,7 @@ export function milestonesOf(places: Places, ledger: Ledger): Milestones {
 
 /** The operator gives these assurances before a replaced key may be deleted. keyferry cannot verify them. */
 export interface Assurances {
-  /** Maps each statement about unlisted data to the time when a run recorded it, or to null if no run has. */
+  /** Maps each statement about unlisted data to the time of its first record, or to null if no run has used it. */
   readonly statements: ReadonlyMap<string, number | null>;
   /** The number of keys whose applications use the successor, according to `migrate --cut-over`. */
   readonly cutOvers: number;
@@ -60,7 +60,8 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
     if (arrival !== 'replaced' && !entry.hasOtherFormat) continue;
     if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
     const { text: recorded = null, at = 0 } = entry.statement ?? {};
-    if (recorded !== null) statements.set(recorded, Math.max(at, statements.get(recorded) ?? 0));
+    if (recorded !== null)
+      statements.set(recorded, Math.min(at, statements.get(recorded) ?? at, ledger.firstReadings.get(recorded) ?? at));
     const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
     if (current !== null && !statements.has(current)) statements.set(current, null);
   }

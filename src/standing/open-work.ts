@@ -35,7 +35,9 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
     }
     const due = waves.get(wave) ?? new Set<TaskKind>();
     waves.set(wave, due);
-    for (const need of needsOf(object, context)) {
+    // No other task can help a key that has no route.
+    const isBlocked = object.objection?.blocked !== undefined && !object.hasArrived;
+    for (const need of isBlocked ? [DECISION] : needsOf(object, context)) {
       count(object, need);
       if (need.isDue) due.add(need.kind);
     }
@@ -46,6 +48,8 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   const others = tasks.filter(({ kind }) => kind !== 'uses');
   return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
 }
+
+const DECISION: Need = { kind: 'decision', isDue: true };
 
 const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
 
@@ -66,8 +70,9 @@ class Tally {
   }
 
   add({ name, label, hasArrived, objection, key }: OpenObject, { isDue, files }: Need): void {
-    const isTelling = objection !== null && objection.finding !== 'only-here';
-    if (isTelling && this.#example.reason === '') this.#example = { label, reason: objection.reason };
+    const isTelling = objection !== null && (objection.finding !== 'only-here' || objection.blocked !== undefined);
+    if (isTelling && this.#example.reason === '')
+      this.#example = { label, reason: objection.blocked ?? objection.reason };
     this.#count += 1;
     this.#isDue ||= isDue;
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;

@@ -14,7 +14,7 @@ import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import { type KeyRecord, shownName } from '../../keys/key-record.ts';
+import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
 import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
@@ -53,6 +53,8 @@ export interface CheckOptions {
   /** The state directory, which remembers the content that each decision is about. */
   readonly home: string;
   readonly consent?: Consent;
+  /** The keys that the plan of `migrate` has just blocked; see blocked-keys.ts. Absent: those of the last check. */
+  readonly blocked?: ReadonlyMap<string, string> | undefined;
   /** The label or id of the objects whose needs and proofs are kept. */
   readonly explain?: string | undefined;
   /** `total` is null while the keys are read. */
@@ -132,14 +134,16 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const isComplete = isWholeList(listed);
   const notes = await withRetry(clock, () => notesAbout(old, listed !== undefined));
   const isReplaced = ({ result }: CheckedObject): boolean => FINDINGS[result.finding].hasSuccessor;
+  const laterNotes: string[] = [];
   if (!canSwitchOffKeys(old.settings) && objects.some(isReplaced))
-    notes.push(
+    laterNotes.push(
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
   notes.push(...(await withRetry(clock, () => usageNotes(objects, options))));
   if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
   notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
-  for (const other of others) notes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
+  for (const other of others) laterNotes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
+  notes.push(...laterNotes);
   for (const { settings, description } of others)
     if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);
   await decisions.save();
@@ -161,6 +165,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     isComplete,
     total: objects.length,
     notes,
+    laterNotes,
+    hasRemains: all.some((object) => isPublicObject(object) && destroyed(object)),
     edition,
     grounds,
   } as const;
@@ -218,7 +224,7 @@ async function requestNotes(
     return entry?.hasRequest ? entry : [];
   });
   if (keys.length === 0) return [];
-  return await (await import('./unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
+  return await (await import('../../ledger/unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
 }
 
 /** A key service has the same AES key, but decrypts only what it has encrypted itself. */
@@ -316,8 +322,24 @@ class Check {
       Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
     const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
     const contents = () => [contentOfKey(key, this.#decisions.salt)];
-    const decided = await this.#decided(result, { object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    const decided = await this.#decided(this.#withBlock(result, record), {
+      object: namedKey(record),
+      earlier,
+      isEarlierAboutOther,
+      contents,
+    });
     return entry && hasRemovedStatement(entry) ? { ...decided, removedStatement: entry.unused?.by.run } : decided;
+  }
+
+  /** The gate sees only that the key has no copy, and a plan knows why. */
+  #withBlock(result: CheckResult, record: KeyRecord): CheckResult {
+    if (result.finding !== 'only-here') return result;
+    const { ledger, blocked: planned } = this.#options;
+    const blocked =
+      planned === undefined ? ledger.find(record)?.objection?.blocked : planned.get(locatorName(record.locator));
+    return blocked === undefined
+      ? result
+      : { ...result, blocked, reason: `${result.reason}; the last plan has blocked it: ${blocked}` };
   }
 
   async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {

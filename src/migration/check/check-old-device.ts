@@ -52,7 +52,11 @@ interface Names {
   readonly others: readonly string[];
 }
 
-type CheckOptions = SessionOptions & { readonly leave?: string | undefined; readonly explain?: string | undefined };
+type CheckOptions = SessionOptions & {
+  readonly blocked?: ReadonlyMap<string, string>;
+  readonly leave?: string | undefined;
+  readonly explain?: string | undefined;
+};
 
 /** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
 export function checkOldDevice(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
@@ -97,6 +101,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       home: options.home,
       consent: consentIn(options.input),
       explain: options.explain,
+      blocked: options.blocked,
       onProgress: display.show,
     }).finally(display.stop);
     // This check would replace the record that it does not understand, or a check that has understood it.
@@ -222,20 +227,27 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
 }
 
 /** Two names in the devices file can stand for one token. */
-function requireOtherDevices(old: BoundDevice, others: readonly BoundDevice[]): void {
+export function requireOtherDevices(
+  old: BoundDevice,
+  others: readonly BoundDevice[],
+  verb: 'checked' | 'done' = 'checked',
+): void {
   const same = others.find(({ description }) => isOneDevice(description.serial, old.description.serial));
   if (same === undefined) return;
   if (same.settings.name !== old.settings.name && isConstantSerial(old.description.serial))
     throw new KeyferryError(
       'usage',
-      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was checked.`,
+      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was ${verb}.`,
       { hint: `${WAY_TO_TWO_DEVICES}.` },
     );
   throw new KeyferryError(
     'usage',
-    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was checked.`,
+    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was ${verb}.`,
     {
-      hint: 'Name the old device first, and then the devices that have its keys now.',
+      hint:
+        verb === 'done'
+          ? 'Correct the token of one of them in the devices file.'
+          : 'Name the old device first, and then the devices that have its keys now.',
     },
   );
 }

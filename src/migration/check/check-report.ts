@@ -175,16 +175,22 @@ export const checkJson = ({
   checkedAt: new Date(head.at).toISOString(),
   ...{ canGo, sentence, total: head.total, open, problems, complete: isComplete, notes },
   ...(canGo && head.grounds && { grounds: { ...head.grounds, sentences: groundsInWords(head.grounds) } }),
+  ...(!canGo && head.laterNotes?.length ? { laterNotes: head.laterNotes } : {}),
   ...(lostUses === undefined ? {} : { lostUses }),
   counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
 });
 
-function sentenceOf({ device: { name }, total, isComplete }: RecordHead, open: number, canGo: boolean): string {
+function sentenceOf(
+  { device: { name }, total, isComplete, hasRemains }: RecordHead,
+  open: number,
+  canGo: boolean,
+): string {
   if (open > 0) return `${name} cannot go yet: it is still needed for ${count(open)} of ${keys(total, 'object')}.`;
   if (!canGo) return `${name} cannot go yet.`;
   const reason = (noun: 'key' | 'object'): string =>
     total === 1 ? `it is no longer needed for its only ${noun}` : `none of its ${keys(total, noun)} needs it`;
   if (!isComplete) return `${name} can go if it holds only keys: ${reason('key')}.`;
+  if (total === 0 && hasRemains) return `${name} can go: it shows only public keys or certificates of destroyed keys.`;
   return `${name} can go: ${total === 0 ? 'it shows no object to this login' : reason('object')}.`;
 }
 

@@ -1,7 +1,7 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
 import { logsUse } from '../../device/abilities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { keysSince } from '../../ledger/first-reading.ts';
+import { firstReadings, keysSince } from '../../ledger/first-reading.ts';
 import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
@@ -44,6 +44,7 @@ export async function knownRuns(
   ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
   ledger.readUsage = async (device, reported) =>
     logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device, reported) : null;
+  ledger.firstReadings = await firstReadings(home);
   let trust: Promise<TrustRecord> | undefined;
   ledger.bindTrust = async (statement, keys) => {
     trust ??= import('../../ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));

@@ -3,15 +3,15 @@
  * people who have sent its CSR to a CA must not take "can go" for the answer.
  */
 
-import type { BoundDevice } from '../../device/adapter.ts';
-import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { shownName } from '../../keys/key-record.ts';
-import type { KeyEntry } from '../../ledger/entry.ts';
-import { CertificateFolder } from '../../ledger/gate/certificate-folder.ts';
-import { DeviceIndex } from '../../ledger/gate/device-index.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { quantity } from '../encoding/quantities.ts';
+import { firstNames } from '../encoding/wording.ts';
+import { shownName } from '../keys/key-record.ts';
+import type { KeyEntry } from './entry.ts';
+import { CertificateFolder } from './gate/certificate-folder.ts';
+import { DeviceIndex } from './gate/device-index.ts';
+import type { Ledger } from './ledger.ts';
 
 /** `keys` are replaced keys that can go, and for whose successors a run has written CSRs. */
 export async function unansweredRequests(
