@@ -577,6 +577,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
       'write a table for --leave that lists the objects which still need the old device; you fill in "by" and "reason"',
     )
     .option('--items', 'list all objects', false)
+    .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
     .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(

@@ -3,7 +3,7 @@ import type { Addition } from '../playbook/migration-edit.ts';
 import type { FollowedMigration } from '../standing/followed-migration.ts';
 import { NAMED_OBJECTS } from '../standing/open-work.ts';
 import { blockOf } from '../standing/remedies.ts';
-import { wordsOf } from '../standing/task-words.ts';
+import { BRIEF, wordsOf } from '../standing/task-words.ts';
 import { TASK_KINDS, type Task, type TaskKind } from '../standing/tasks.ts';
 import type { MigrationDocument, OpenWorkDocument, Wait } from './documents.ts';
 
@@ -15,6 +15,8 @@ export function openWorkJson(tasks: readonly Task[], migration: FollowedMigratio
     count: task.count,
     objects: task.objects.slice(0, NAMED_OBJECTS).map(({ label }) => label),
     text: wordsOf(task, migration),
+    // Nobody should paste a statement without having read what it is about.
+    ...(!task.isDue && task.edit.every(({ isChoice }) => isChoice) && { brief: BRIEF[task.kind] }),
     command: task.command === null ? null : `keyferry ${task.command}`,
   }));
   return { openWork, edit: blockOf(tasks, migration) };

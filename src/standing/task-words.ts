@@ -84,6 +84,22 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement elsewhere.',
 };
 
+/** The first plan names each later task in a few words. They follow "the migration will ask for". */
+export const BRIEF: Readonly<Partial<Record<string, string>>> = {
+  'escrow-device': 'a second HSM under escrow',
+  uses: 'consent to lost uses',
+  signatures: 'the signatures of approvers',
+  plaintext: '--allow-plaintext',
+  certificates: 'new certificates',
+  'file-cut-over': 'the --cut-over of the files',
+  data: 'a list of the data under replaced keys',
+  format: 'a statement about data that the copies cannot read',
+  trust: 'statements that verifiers trust the new keys',
+  'cut-over': 'the --cut-over of the applications',
+  'working-keys': 'a decision about keys that cannot be switched off',
+  destruction: 'two approvers and a statement before the destruction',
+} satisfies Partial<Record<TaskKind, string>>;
+
 export function wordsOf(task: Task, migration: FollowedMigration): string {
   return [WORDS[task.kind](task, migration), ...task.remarks, closingOf(task, migration)].filter(Boolean).join(' ');
 }

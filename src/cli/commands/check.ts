@@ -20,6 +20,7 @@ export interface CheckOptions {
   readonly writeLeave?: string;
   readonly explain?: string;
   readonly items: boolean;
+  readonly verbose?: boolean;
   /** The file that names the devices if the command line does not. */
   readonly migration: string;
 }

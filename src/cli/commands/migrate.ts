@@ -21,7 +21,7 @@ export async function attended(
   work: (attendant: Attendant) => Promise<MigrationResult>,
 ): Promise<MigrationResult> {
   const screen = createScreen(shell.io);
-  let isPlanShown = false;
+  let shownPlan: MigrationDocument | undefined;
   const result = await work({
     async follow(begin) {
       const run = await followingStage(shell, options)(begin);
@@ -30,7 +30,7 @@ export async function attended(
     },
     async confirm(plan) {
       if (!options.json) await showMigrationPlan(screen, plan, options);
-      isPlanShown = true;
+      shownPlan = plan;
       if (!options.yes) await confirm(shell.io, question(plan));
     },
     async confirmCutOver(keys) {
@@ -45,7 +45,7 @@ export async function attended(
     return result;
   }
   if ('dryRun' in options && options.dryRun === true) await showMigrationPlan(screen, document, options);
-  else await showMigrationResult(screen, document, isPlanShown);
+  else await showMigrationResult(screen, document, shownPlan, options);
   await showNext(screen, result.standing, options);
   return result;
 }

@@ -80,7 +80,7 @@ async function runMigrate(demo: Demo, command: Command): Promise<MigrationDocume
 
 async function stopBlocked({ shell, options }: Demo, { document, exitCode }: MigrationResult): Promise<never> {
   if (options.json) throw new KeyferryError('plan-blocked', 'A plan of the demo is blocked, so the demo has stopped.');
-  await showMigrationResult(createScreen(shell.io, options.carried), document, false);
+  await showMigrationResult(createScreen(shell.io, options.carried), document, undefined, {});
   throw new DemoStop(exitCode);
 }
 

@@ -9,8 +9,9 @@ import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
+import { isShort, type Verbosity } from './next-view.ts';
 
-interface ViewOptions {
+interface ViewOptions extends Verbosity {
   readonly json: boolean;
   /** True to list every object. Otherwise only those that still need the old device are listed. */
   readonly items: boolean;
@@ -25,13 +26,31 @@ interface Checked {
   readonly explained: readonly ExplainedObject[] | undefined;
 }
 
+/** The tasks of a migration explain these findings, so a terminal repeats them only for a few objects. */
+const IN_TASKS: readonly Finding[] = [
+  'only-here',
+  'open-data',
+  'open-trust',
+  'other-format',
+  'service-need',
+  'uncertified',
+];
+const FEW = 2;
+
 export async function showCheck(screen: Screen, checked: Checked, options: ViewOptions): Promise<void> {
   const { json, items, isOfMigration } = options;
   const { report, unusedRows, explained } = checked;
   const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
   if (json) return await screen.json({ ...checkJson(report), unusedRows, explained, items: rows });
-  await showText(screen, report, { rows, unusedRows, items });
-  await showAdvice(screen, report, isOfMigration);
+  if (isOfMigration && !items && isShort(screen, options) && rows.length > FEW) {
+    const notes = report.notes.filter((note) => !report.head.laterNotes?.includes(note));
+    const sentence = `${report.sentence} --verbose lists them.`;
+    const special = rows.filter(({ finding }) => !IN_TASKS.includes(finding));
+    await showText(screen, { ...report, notes, sentence }, { rows: special, unusedRows, items });
+  } else {
+    await showText(screen, report, { rows, unusedRows, items });
+    await showAdvice(screen, report, isOfMigration);
+  }
   for (const object of explained ?? []) await showNeeds(screen, object);
 }
 

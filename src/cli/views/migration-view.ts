@@ -1,17 +1,20 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
+import { dirname } from 'node:path';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
+import { groupBy } from '../../lists-by-key.ts';
 import { amountOf, willExpose } from '../../migration/planned-stages.ts';
 import { lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
 import { isConverting } from '../../playbook/migration-file.ts';
-import type { MigrationDocument, StageDocument } from '../../report/documents.ts';
+import type { MigrationDocument, OpenTask, StageDocument } from '../../report/documents.ts';
+import { BRIEF } from '../../standing/task-words.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { showNumbered, showOpenWork, showWorkForPeople } from './next-view.ts';
+import { isShort as isShortOn, showEdit, showNumbered, showOpenWork, showWorkForPeople } from './next-view.ts';
 
 export interface MigrationViewOptions {
   /** The path of the migration's file. */
@@ -132,6 +135,21 @@ const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): st
 const noteLines = (notes: readonly string[], styles: Styles): string[] =>
   [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
 
+/** Several stages can say the same about their keys, and the sentence then stands once. */
+function mergedNotes(notes: readonly string[]): readonly string[] {
+  const parts = [...new Set(notes)].map((note) => {
+    const [, amount = '', text = note] = /^([\d,]+) keys? \(.*?\): (.*)/.exec(note) ?? [];
+    return { note, text, amount: Number(amount.replaceAll(',', '')) };
+  });
+  return [...groupBy(parts, ({ text }) => text)].flatMap(([text, group]) => {
+    if (group.length === 1) return group.map(({ note }) => note);
+    return `${quantity(
+      group.reduce((sum, { amount }) => sum + amount, 0),
+      'key',
+    )}: ${text}`;
+  });
+}
+
 /** If several stages have such sentences, each names its playbook, because the stages have different keys. */
 function differenceLines(stages: readonly StageDocument[], file: string, isShort: boolean): string[] {
   const differing = stages
@@ -148,9 +166,9 @@ export async function showMigrationPlan(
   plan: MigrationDocument,
   options: MigrationViewOptions,
 ): Promise<void> {
-  const { migration: file = 'migration.yaml', verbose = false } = options;
+  const { migration: file = 'migration.yaml' } = options;
   const { styles } = screen;
-  const isShort = screen.width !== null && !verbose;
+  const isShort = isShortOn(screen, options);
   const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
   const final = (plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone)).map(
     (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(withInputsIn(file, sentence))}`,
@@ -172,7 +190,7 @@ export async function showMigrationPlan(
     ...headLines(plan, styles, final),
     ...(work.length === 0 ? ['  There is nothing to do now.'] : work),
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
-    ...noteLines(notes, styles),
+    ...noteLines(isShort ? mergedNotes(notes) : notes, styles),
     ...blockLines(plan, styles),
     ...appearedLines(plan, styles),
     ...(plan.withoutStage ?? []).map(
@@ -195,24 +213,56 @@ export async function showMigrationPlan(
 const FIRST_STAGES: readonly string[] = ['escrow', 'move', 'replace', 'replace-pairs'];
 
 /** A later plan that waits for its confirmation leaves the list out, because its command ends with one. */
-async function showAsks(screen: Screen, plan: MigrationDocument, { asks = [] }: MigrationViewOptions): Promise<void> {
+async function showAsks(screen: Screen, plan: MigrationDocument, options: MigrationViewOptions): Promise<void> {
+  const { asks = [] } = options;
   const { stages, openWork, next, standing } = plan;
-  if (standing !== undefined) return await showWorkForPeople(screen, plan);
+  if (standing !== undefined) return await showWorkForPeople(screen, plan, options);
   const isFirst = stages.some(({ stage, summary }) => FIRST_STAGES.includes(stage) && summary.move > 0);
   const isOnlyShown = next !== undefined || openWork === undefined;
   if ((openWork ?? asks).length === 0 || !(isFirst || isOnlyShown)) return;
+  if (openWork !== undefined && isShortOn(screen, options)) return await showShortAsks(screen, plan, isFirst);
   await screen.result(screen.styles.bold('The migration will ask for this:'));
   if (openWork === undefined) await showNumbered(screen, asks);
   else await showOpenWork(screen, plan);
 }
 
-/** `isPlanShown`: the operator has just seen the name of the migration. */
+/** A plan that waits for its confirmation only names the tasks, because its command ends with those that are due. */
+async function showShortAsks(
+  screen: Screen,
+  { openWork = [], edit, next }: MigrationDocument,
+  isFirst: boolean,
+): Promise<void> {
+  const isEnding = next !== undefined;
+  const briefOf = ({ what, brief }: OpenTask): string | undefined =>
+    // The line of its stage names this option already.
+    isEnding && !(isFirst && what === 'plaintext') ? brief : BRIEF[what];
+  const due = openWork.filter((task) => briefOf(task) === undefined);
+  const later = openWork.flatMap((task) => briefOf(task) ?? []);
+  if (due.length > 0) await screen.result(screen.styles.bold('The migration needs this now:'));
+  await showNumbered(
+    screen,
+    due.map(({ text }) => text),
+  );
+  const rest = isFirst
+    ? `The migration will ask for: ${later.join('; ')}.`
+    : `${quantity(later.length, 'more task')} will follow.`;
+  if (later.length > 0) await screen.result(`${rest} --verbose says more.`);
+  if (isEnding) await showEdit(screen, edit);
+}
+
+/** `shownPlan` is the plan that the operator has just seen. */
 export async function showMigrationResult(
   screen: Screen,
   result: MigrationDocument,
-  isPlanShown: boolean,
+  shownPlan: MigrationDocument | undefined,
+  options: MigrationViewOptions,
 ): Promise<void> {
   const { styles } = screen;
+  const [isPlanShown, isShort] = [shownPlan !== undefined, isShortOn(screen, options)];
+  const leftOut = isShort
+    ? [...(result.check?.laterNotes ?? []), ...(shownPlan ? blockLines(shownPlan, styles) : [])]
+    : [];
+  const isNew = (line: string): boolean => !leftOut.includes(line);
   const { check, state, runs, requests = [], publicKeyFiles = [], unlisted, cutOverKeys = 0 } = result;
   const isIdle = runs.length + cutOverKeys === 0 && state === 'done' && unlisted === undefined;
   const cutOver = `${styles.green('Recorded:')} your applications no longer use ${quantity(cutOverKeys, 'replaced key')}.`;
@@ -220,20 +270,25 @@ export async function showMigrationResult(
     ...(isPlanShown ? [] : headLines(result, styles)),
     ...(isIdle ? ['There is nothing to do.'] : []),
     ...(cutOverKeys === 0 ? [] : [cutOver]),
-    ...requests.map((path) => `CSR written: ${escapeControls(path)}`),
-    ...publicKeyLines(publicKeyFiles),
+    ...writtenLines(requests, publicKeyFiles, isShort).map(escapeControls),
     ...(result.advice ?? []).map(escapeControls),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...(check?.grounds?.sentences ?? []),
-    ...noteLines(check?.notes ?? [], styles),
-    ...blockLines(result, styles),
+    ...noteLines(check?.notes.filter(isNew) ?? [], styles),
+    ...blockLines(result, styles).filter(isNew),
     ...(isPlanShown ? [] : appearedLines(result, styles)),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));
-  await showWorkForPeople(screen, result, result.waitingFor.length > 0);
+  await showWorkForPeople(screen, result, { ...options, isWaiting: result.waitingFor.length > 0 });
 }
 
-function publicKeyLines(paths: readonly string[]): readonly string[] {
-  if (paths.length === 0) return [];
-  return [`Public ${paths.length === 1 ? 'key' : 'keys'} written: ${escapeControls(firstNames(paths, 3))}`];
+function writtenLines(requests: readonly string[], publicKeys: readonly string[], isShort: boolean): readonly string[] {
+  if (isShort && requests.length > 1) {
+    const also = publicKeys.length === 0 ? '' : ` and ${quantity(publicKeys.length, 'public key')}`;
+    return [`${quantity(requests.length, 'CSR')}${also} written into the folder ${dirname(requests[0] ?? '')}.`];
+  }
+  const lines = requests.map((path) => `CSR written: ${path}`);
+  if (publicKeys.length > 0)
+    lines.push(`Public ${publicKeys.length === 1 ? 'key' : 'keys'} written: ${firstNames(publicKeys, 3)}`);
+  return lines;
 }

@@ -1,4 +1,5 @@
 /** Shows what is left to do in a migration, and what comes next. Every screen of a migration ends with these lines. */
+import { quantity } from '../../encoding/quantities.ts';
 import type { MigrationEdit } from '../../playbook/migration-edit.ts';
 import type { OpenWorkDocument } from '../../report/documents.ts';
 import { openWorkJson } from '../../report/open-work-json.ts';
@@ -10,6 +11,13 @@ import { escapeControls, wrapLines } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 
 type Options = Pick<SessionOptions, 'home' | 'folder'> & { readonly migration?: string | undefined };
+
+export interface Verbosity {
+  readonly verbose?: boolean | undefined;
+}
+
+/** A terminal shows what has happened and what is due. Files and pipes always get everything. */
+export const isShort = ({ width }: Screen, { verbose }: Verbosity): boolean => width !== null && verbose !== true;
 
 /** Reads the state directory as the command has left it. `name` is the migration to which its run belongs. */
 export async function findStanding(
@@ -25,22 +33,30 @@ export async function findStanding(
 export async function showStanding(
   screen: Screen,
   standing: Standing | undefined,
-  options: Pick<Options, 'folder'>,
+  options: Pick<Options, 'folder'> & Verbosity,
 ): Promise<void> {
   if (standing === undefined) return;
-  await showWorkForPeople(screen, openWorkJson(standing.tasks, standing.migration));
+  await showWorkForPeople(screen, openWorkJson(standing.tasks, standing.migration), options);
   await showNext(screen, standing, options);
 }
 
 /** Shows nothing if the next command alone does all that is due. */
-export async function showWorkForPeople(screen: Screen, work: OpenWorkDocument, isWaiting = false): Promise<void> {
+export async function showWorkForPeople(
+  screen: Screen,
+  work: OpenWorkDocument,
+  options: Verbosity & { readonly isWaiting?: boolean },
+): Promise<void> {
+  const { isWaiting = false } = options;
   const { styles } = screen;
   if (!work.openWork?.some(({ isDue, who }) => isDue && who !== 'keyferry')) return;
   const heading = isWaiting
-    ? `${styles.yellow('Waiting:')} this is left to do, in this order.`
-    : styles.bold('Left to do, in this order:');
-  await screen.result(heading);
-  await showOpenWork(screen, work);
+    ? `${styles.yellow('Waiting:')} this is left to do, in this order`
+    : styles.bold('Left to do, in this order');
+  const due = isShort(screen, options) ? work.openWork.filter(({ brief }) => brief === undefined) : work.openWork;
+  const later = work.openWork.length - due.length;
+  const rest = later === 0 ? '' : ` (${quantity(later, 'more task')} will follow; see keyferry overview)`;
+  await screen.result(`${heading}${rest}${isWaiting ? '.' : ':'}`);
+  await showOpenWork(screen, { ...work, openWork: due });
 }
 
 /** Prints one numbered list, and one block of YAML. */
@@ -49,6 +65,10 @@ export async function showOpenWork(screen: Screen, { openWork = [], edit }: Open
     screen,
     openWork.map(({ text }) => text),
   );
+  await showEdit(screen, edit);
+}
+
+export async function showEdit(screen: Screen, edit: MigrationEdit | undefined): Promise<void> {
   if (edit === undefined) return;
   await screen.result(escapeControls(placeOf(edit)));
   // The lines are neither indented nor folded, so that people can copy them.
@@ -75,7 +95,7 @@ function placeOf({ file, afterLine, replacedLines, isAtEnd, lines }: MigrationEd
   const start = replacedLines > 0 ? `Replace ${replaced} of ${file} with this` : added;
   const hasChoice = lines.some((line) => /^ *#/.test(line));
   const spaces = lines[0]?.startsWith(' ') ? ', with its indentation' : '';
-  return `${start}${spaces}, and fill it in${hasChoice ? '. To choose a line that begins with #, remove that sign' : ''}:`;
+  return `${start}${spaces}, ${hasChoice ? 'fill it in, and uncomment what you choose' : 'and fill it in'}:`;
 }
 
 export async function showNext(screen: Screen, standing: Standing, { folder }: Pick<Options, 'folder'>): Promise<void> {

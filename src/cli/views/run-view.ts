@@ -166,7 +166,8 @@ export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>,
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;
   const parts = rolledBack > 0 ? [`${count(rolledBack)} rolled back`] : [];
-  if (replaced > 0) parts.push(quantity(replaced, 'replaced key'));
+  if (replaced > 0)
+    parts.push(quantity(replaced, plan.migration?.endsWith('/replace-pairs') ? 'replaced key pair' : 'replaced key'));
   if (parts.length === 0 || counts.migrated > 0) parts.push(finishedText(counts.migrated, plan));
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);
   if (counts.failed > 0) parts.push(styles.red(`${count(counts.failed)} failed`));
