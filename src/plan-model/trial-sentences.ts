@@ -6,6 +6,9 @@ import { groupBy } from '../lists-by-key.ts';
 export const obstacleInWords = ({ reason, call, code }: Omit<Obstacle, 'lacksKey'>): string =>
   call === undefined ? reason : `${reason} (${call}: ${code})`;
 
+const WAY_ON =
+  'Ask the administrator of the device to allow the refused call. If the device refuses it only for session objects, set capabilities: { probe: false } in the devices file.';
+
 const kindsOf = (trials: readonly Trial[]): string => [...new Set(trials.map(({ kind }) => kind))].join(', ');
 
 /**
@@ -24,6 +27,7 @@ export function obstacleSentences(...plans: readonly (readonly Trial[])[]): read
       ? `Refused for ${kindsOf(same)}: ${obstacle}.`
       : `The plan has not tested the transfer of ${kindsOf(same)} keys: ${obstacle}.`,
   );
+  if (open.some(({ result, call }) => result === 'refused' && call !== undefined)) sentences.push(WAY_ON);
   const uncompared = kindsOf(plans.flat().filter(({ result, isUncompared }) => result === 'works' && isUncompared));
   if (uncompared === '') return sentences;
   return [

@@ -45,7 +45,12 @@ async function byMaterials({ bound, key }: Side, materials: AsyncIterable<Materi
  */
 export async function freshFingerprints(facts: Pair & Copy & { readonly known: Fingerprint | null }): Answer {
   const { source, copy, salt, known } = facts;
-  for (const method of new Set([...(known === null ? [] : [known.method]), ...FINGERPRINT_METHODS])) {
+  const all = [...(known === null ? [] : [known.method]), ...FINGERPRINT_METHODS];
+  // A device may fail with a method that it does not offer.
+  const offered = all.filter((method) =>
+    [source, copy].every(({ bound }) => bound.description.capabilities.fingerprints.includes(method)),
+  );
+  for (const method of new Set([...offered, ...all])) {
     const request = { key: source.key, salt, methods: [method] };
     const own = known?.method === method ? known : await source.bound.device.fingerprint(request);
     if (own === null) continue;

@@ -6,7 +6,7 @@
 import type { BoundDevice } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
-import { hasMaterial, type Material, materialOf, refOn, saltBytes } from './material.ts';
+import { type Material, materialOf, oldKeyHas, refOn, saltBytes } from './material.ts';
 
 type Dated = Readonly<{ by: { readonly salt: string }; at: number }>;
 type Mark = Dated & { readonly fingerprint: Fingerprint };
@@ -85,7 +85,7 @@ export class KnownKey<Entry extends History = History> {
 
   async #has(material: Material): Promise<boolean | null> {
     const own = material.salt === this.salt ? this.#own.get(material.fingerprint.method) : undefined;
-    if (own === undefined) return await hasMaterial(this.bound, this.record.locator, material);
+    if (own === undefined) return await oldKeyHas(this.bound, this.record.locator, material);
     return own && sameFingerprint(own.fingerprint, material.fingerprint);
   }
 

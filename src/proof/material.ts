@@ -55,6 +55,27 @@ export async function hasMaterial(holder: BoundDevice, locator: Locator, materia
   }
 }
 
+/**
+ * Like `hasMaterial`, for a key on the old device. That device may no longer let a weak key sign, for example in FIPS
+ * mode. Unlike a copy, the old key need not work, so its public key decides then.
+ */
+export async function oldKeyHas(holder: BoundDevice, locator: Locator, material?: Material): Promise<boolean | null> {
+  try {
+    return await hasMaterial(holder, locator, material);
+  } catch (error) {
+    const isRefused =
+      error instanceof KeyferryError && error.scope !== 'transient' && error.operation?.startsWith('C_Sign');
+    if (!isRefused || material?.fingerprint.method !== 'public-key') throw error;
+    const request = {
+      key: refOn(holder, locator, material),
+      salt: saltBytes(material.salt),
+      methods: ['public-key'] as const,
+    };
+    const now = await holder.device.fingerprint(request);
+    return now && sameFingerprint(now, material.fingerprint);
+  }
+}
+
 /** Returns null if the device says that it has no such key. */
 export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = false): Promise<KeyRecord | null> {
   try {
@@ -68,7 +89,7 @@ export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = fal
 /** True if another key has taken the name of a planned key. False if the key is missing, or nothing shows a change. */
 export async function hasOtherMaterial(from: BoundDevice, planned: KeyRecord, salt: string): Promise<boolean> {
   const { locator, kcv } = planned;
-  const isSame = await hasMaterial(from, locator, materialOf(locator, salt));
+  const isSame = await oldKeyHas(from, locator, materialOf(locator, salt));
   if (isSame === true) return false;
   const key = refOn(from, { ...locator, fingerprint: null, uniqueId: undefined });
   const now = await readIfThere(from, key, true).catch(onCode('key-ambiguous', { kcv: null }));

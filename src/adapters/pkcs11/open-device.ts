@@ -92,7 +92,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     isProbing: options.capabilities?.probe ?? true,
     serialCalls: serialCallsOf(info),
     logIn: async (session) => {
-      if (access === 'no-login' || access === 'public') return false;
+      if (access !== null && access !== 'logged-in') return false;
       await options.login.requireAttempt?.(module, info);
       const pin = await options.pin();
       isPinTyped = pin.reveal() === '';
@@ -135,7 +135,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     const token = await makeToken(options, connection, {
       info: withTag(info, options.serialTag),
       isPinTyped,
-      lacksLogin: access === 'public',
+      access: access ?? 'logged-in',
       mechanisms,
       abilities,
     });
@@ -190,7 +190,7 @@ async function usageLimitsOf(
 async function makeToken(
   options: OpenPkcs11Options,
   connection: Connection,
-  known: Pick<Token, 'info' | 'isPinTyped' | 'lacksLogin' | 'mechanisms' | 'abilities'>,
+  known: Pick<Token, 'info' | 'isPinTyped' | 'access' | 'mechanisms' | 'abilities'>,
 ): Promise<Token> {
   const { info } = known;
   const { name, profile, capabilities = {} } = options;

@@ -9,6 +9,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.ts';
 import { RenewedLogin } from './login/connection.ts';
+import type { Access } from './login/login-need.ts';
 import type { SessionPool } from './login/session-pool.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './module/attribute-codec.ts';
 import { asKeyferryError, type CallContext, isGone, isUnexplained, ONE_SESSION_ADVICE } from './module/ckr-errors.ts';
@@ -72,7 +73,7 @@ export type TokenOptions = Pick<
   | 'isProbing'
   | 'restrictionMemory'
   | 'isPinTyped'
-  | 'lacksLogin'
+  | 'access'
   | 'storesCertificates'
   | 'canSwitchOff'
   | 'usageLimits'
@@ -97,8 +98,7 @@ export class Token {
   readonly cache = new KeyCache();
   /** True if somebody has entered the PIN at the device. keyferry cannot use keys then that ask for it at each use. */
   readonly isPinTyped: boolean;
-  /** True if the token has a user PIN and keyferry has not logged in, so that private objects may be hidden. */
-  readonly lacksLogin: boolean;
+  readonly access: Access;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
   readonly storesCertificates: boolean | undefined;
   /** Whether the uses of keys can be switched off, according to the devices file. */
@@ -127,7 +127,7 @@ export class Token {
     this.isProbing = options.isProbing;
     this.restrictionMemory = options.restrictionMemory;
     this.isPinTyped = options.isPinTyped;
-    this.lacksLogin = options.lacksLogin;
+    this.access = options.access;
     this.storesCertificates = options.storesCertificates;
     this.canSwitchOff = options.canSwitchOff;
     this.usageLimits = options.usageLimits;

@@ -47,10 +47,12 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
     names.filter((name) => (lost[name] === HIDDEN) === isHidden).join(', ');
   const [refused, unknown] = [listed(blocking, false), listed(blocking, true)];
   const [dropped, unread] = [listed(accepted, false), listed(accepted, true)];
+  // All other restrictions are attributes of PKCS#11.
+  const call = unknown === 'quorum' ? '' : ' (C_GetAttributeValue)';
   const reasons = [
     refused && `${device} cannot give its copy the restriction ${refused}`,
     unknown &&
-      `${unknown} cannot be read on the old device, so the key may have a restriction that its copy would lack`,
+      `${unknown} cannot be read on the old device${call}, so the key may have a restriction that its copy would lack`,
     blocking.includes('usage-limit') && spentUses(lost),
     `to move it without, set ${allowing(blocking, allowed)}`,
   ];

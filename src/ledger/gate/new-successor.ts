@@ -1,6 +1,6 @@
 /** Says why a key must not get a new successor. */
 import type { KeyRecord } from '../../keys/key-record.ts';
-import { hasMaterial, materialOf } from '../../proof/material.ts';
+import { materialOf, oldKeyHas } from '../../proof/material.ts';
 import { rollbacksOf, switchingRuns } from '../way-back.ts';
 import { whyLost } from './other-ways.ts';
 import { isRotatedAway } from './rotated-successor.ts';
@@ -24,7 +24,7 @@ export async function whyNoNewSuccessor(scene: Scene, record: KeyRecord): Promis
 async function lacksPrivateKey(scene: Scene, { locator, versions }: KeyRecord): Promise<boolean> {
   const source = scene.indexes.get(locator.serial);
   if (source === undefined || versions === undefined || locator.class !== 'private') return false;
-  return (await hasMaterial(source.bound, locator, materialOf(locator, scene.options.salt))) === false;
+  return (await oldKeyHas(source.bound, locator, materialOf(locator, scene.options.salt))) === false;
 }
 
 function whySwitchedOff({ ledger }: Scene, record: KeyRecord): string | null {

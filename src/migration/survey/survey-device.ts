@@ -332,7 +332,8 @@ async function certificatesOf(
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   if (actions[CERTIFICATES] === undefined) return new Map();
   const locators = new Map<string, Locator>();
-  for (const { id, locator } of keys) if (locator.class === 'private' && !locators.has(id)) locators.set(id, locator);
+  for (const { id, locator, isUnclear } of keys)
+    if (locator.class === 'private' && !isUnclear && !locators.has(id)) locators.set(id, locator);
   const read = async ([id, locator]: [string, Locator]): Promise<[string, readonly string[]]> => {
     const key = { kind: 'key', device: source.settings.name, locator };
     const { outputs } = await source.device.perform({ action: CERTIFICATES, args: { key } });

@@ -218,6 +218,7 @@ export function cloudhsmPersonality(
     uniqueIds: true,
     keyLimits: [...keyLimits(options.hsmType), CERTIFICATE_LIMIT],
     unknownAttributes: [
+      ...GENERIC_PERSONALITY.unknownAttributes,
       CKA.SIGN_RECOVER,
       CKA.VERIFY_RECOVER,
       // Not in the tables of https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-attributes-interpreting.html

@@ -138,6 +138,7 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
     privateKeysWrappable: options.isKeyExport === true,
     // `cmu list` shows handles for later calls, and each call of cmu logs in again.
     keepsHandles: true,
+    unknownAttributes: [],
     // A Luna takes no secret or private key in plaintext (https://github.com/ThalesGroup/pycryptoki/issues/23).
     createClasses: options.storesCertificates === true ? [CKO.PUBLIC_KEY, CKO.CERTIFICATE] : [CKO.PUBLIC_KEY],
     refusedTemplates: [

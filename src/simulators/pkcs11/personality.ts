@@ -3,7 +3,7 @@
  * default attributes, policies and known bugs. The rules of PKCS#11 v2.40 are the same for all devices. They are code
  * in the other files of this folder.
  */
-import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKK, CKO, CKR, LUNA_CKA } from '../../adapters/pkcs11/module/constants.ts';
 import { NAMED_CURVES, type NamedCurve } from '../../keys/key-record.ts';
 import type { CertificateRates } from './certificate-throttle.ts';
 import {
@@ -269,7 +269,7 @@ export const GENERIC_PERSONALITY: Personality = {
   changeable: 'standard',
   uniqueIds: false,
   keyLimits: [],
-  unknownAttributes: [],
+  unknownAttributes: Object.values(LUNA_CKA),
   valueLenOnUnwrap: 'rejected',
   checkValueOnUnwrap: 'computed',
   refusals: {

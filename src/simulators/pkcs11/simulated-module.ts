@@ -266,7 +266,10 @@ class Module implements SimulatedModule {
       const handles = slot.find(template, limit);
       const unlistable = unlistableClasses(this.#personality);
       if (unlistable.length === 0) return handles;
-      return handles.filter((handle) => !unlistable.includes(slot.resolve(handle, CKR.GENERAL_ERROR).class));
+      return handles.filter((handle) => {
+        const object = slot.resolve(handle, CKR.GENERAL_ERROR);
+        return has(object, 'TOKEN') || !unlistable.includes(object.class);
+      });
     });
   }
 

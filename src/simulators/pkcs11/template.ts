@@ -88,7 +88,7 @@ function ulongIn(template: readonly Attribute[], type: number): number | null {
 export const classIn = (template: readonly Attribute[]): number | null =>
   readUlong(template.find(({ type }) => type === CKA.CLASS)?.value ?? new Uint8Array());
 
-/** No search shows the objects of these classes. */
+/** A search for one of these classes fails, and no search shows a session object of it. */
 export const unlistableClasses = ({ defects = {} }: Personality): readonly number[] => [
   ...(defects.failsDataSearch === true ? [CKO.DATA] : []),
   ...(defects.failsCertificateSearch === true ? [CKO.CERTIFICATE] : []),

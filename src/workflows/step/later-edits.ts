@@ -41,7 +41,7 @@ function whyOtherInputs({ plan, playbook }: PlannedRun, { inputs }: Choices): st
   for (const [name, spec] of Object.entries(playbook.inputs)) {
     if (spec.type === 'secret' || spec.type === 'path' || plan.typedInputs.includes(name)) continue;
     // The stage sets these inputs itself.
-    if (name === 'prefix' || (name === 'extractable' && isEscrow(plan))) continue;
+    if (name === 'prefix' || name === 'also_extractable' || (name === 'extractable' && isEscrow(plan))) continue;
     const text = inputs[name];
     const value = text === undefined ? spec.default : readInput(text, spec, undefined);
     if (value !== plan.inputs[name]) return `the input ${name} has changed since this run was planned`;

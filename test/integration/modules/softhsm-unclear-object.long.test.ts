@@ -31,7 +31,7 @@ describe('an object whose type the module cannot report', () => {
       for (const name of [...Object.keys(env), 'UNCLEAR_LABEL']) delete process.env[name];
     });
 
-    const reason = 'has a type that the module cannot report (CKR_FUNCTION_FAILED)';
+    const reason = 'has a type that the module cannot report (C_GetAttributeValue: CKR_FUNCTION_FAILED)';
     const { keys } = (await say('keys', 'classic')).json as { keys: { label: string; reason: string | null }[] };
     const listed = keys.map((key) => [key.label, key.reason]).sort();
     expect(listed).toEqual([

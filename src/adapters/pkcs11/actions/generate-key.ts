@@ -1,5 +1,6 @@
 /** generate-key generates a symmetric key on the device. The key is extractable only if the playbook says so. */
 
+import type { Finding } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { attributes, extractable, id, label } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
@@ -23,6 +24,7 @@ import { pkcs11Creation } from '../objects/creation.ts';
 import { sameLabelNotes } from '../objects/locate.ts';
 import { differences, makeWith, type Template, templateOf } from '../objects/template.ts';
 import { TRANSIT_KEK } from '../objects/wrapping-attributes.ts';
+import { ASK_ADMINISTRATOR, doubtedTypes, generationFindings } from '../probes/generation-trial.ts';
 import type { Token } from '../token.ts';
 
 export const NO_USAGE: KeyAttributes = Object.fromEntries(USAGE_ATTRIBUTES.map((name) => [name, false]));
@@ -124,6 +126,33 @@ export async function generateSecretKey(token: Token, key: NewSecretKey, keyId: 
   );
 }
 
+/** Tries the generation with a session object. Throws CryptokiError. */
+export function trySecretKey(
+  token: Token,
+  key: NewSecretKey,
+  words: string,
+  wayOn: string,
+): Promise<readonly Finding[]> {
+  const mechanism = { type: KEY_GENERATION[key.type] ?? CKM.AES_KEY_GEN };
+  return generationFindings(token, {
+    kind: { class: 'secret', type: key.type },
+    words,
+    wayOn,
+    templates: [secretKeyTemplate(token, key, '')],
+    generate: async (session, [attributes = []]) => [await token.module.C_GenerateKey(session, mechanism, attributes)],
+  });
+}
+
+async function blocksFor(token: Token, args: Args): Promise<readonly Finding[]> {
+  const problem = problemOf(token, args);
+  if (problem !== null) return [block(problem)];
+  if (!doubtedTypes(token).has(args.type)) return [];
+  const findings = await token.guard('reading', 'try to generate a key', () =>
+    trySecretKey(token, newKey(args), `${args.type} keys`, ASK_ADMINISTRATOR),
+  );
+  return findings.filter(({ level }) => level === 'block');
+}
+
 const problemOf = (token: Token, args: Args): string | null =>
   generationProblem(token, args) ??
   (args.purpose === 'wrapping' && args.type !== 'aes' ? 'a wrapping key must be AES' : null);
@@ -139,11 +168,13 @@ export const generateKey = pkcs11Creation({
     const notes = await token.guard('reading', 'look for keys with this label', () =>
       sameLabelNotes(token, calls, ['secret']),
     );
-    return calls.map((args, index) => {
-      const known = planArguments(input, args);
-      const problem = known === null ? null : problemOf(token, known);
-      return problem === null ? (notes[index] ?? []) : [block(problem)];
-    });
+    return await Promise.all(
+      calls.map(async (args, index) => {
+        const known = planArguments(input, args);
+        const blocks = known === null ? [] : await blocksFor(token, known);
+        return blocks.length > 0 ? blocks : (notes[index] ?? []);
+      }),
+    );
   },
   target: (_token, { type, label, id }) => ({
     classes: ['secret'],

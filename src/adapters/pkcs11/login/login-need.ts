@@ -8,9 +8,10 @@ import type { TokenInfo } from '../module/cryptoki.ts';
 /**
  * logged-in: the token has accepted the PIN.
  * no-login: the token has no login, so it shows all its objects.
- * public: keyferry has not logged in, and the token may have private objects that it does not show.
+ * pin-missing: the token has a user PIN, and the devices file has none. Private objects may be hidden.
+ * login-impossible: the token has a user PIN, but accepts no login. Private objects may be hidden too.
  */
-export type Access = 'logged-in' | 'no-login' | 'public';
+export type Access = 'logged-in' | 'no-login' | 'pin-missing' | 'login-impossible';
 
 const hasFlag = ({ flags }: TokenInfo, flag: number): boolean => (flags & flag) !== 0;
 
@@ -22,7 +23,7 @@ export function accessWithoutLogin(token: TokenInfo, hasPin: boolean): Access | 
   if (token.manufacturer.startsWith('Mozilla')) return 'no-login';
   if (hasPin) return null;
   if (!hasFlag(token, CKF.USER_PIN_INITIALIZED)) return 'no-login';
-  return hasFlag(token, CKF.PROTECTED_AUTHENTICATION_PATH) ? null : 'public';
+  return hasFlag(token, CKF.PROTECTED_AUTHENTICATION_PATH) ? null : 'pin-missing';
 }
 
 /** With these answers, a token says that nobody can log in to it as a user. */
@@ -35,5 +36,5 @@ export const NO_SUCH_LOGIN: ReadonlySet<number> = new Set([
 /** For a token that demands no login, and has refused one with `value`. Returns null if that is an error. */
 export function accessAfterRefusal(token: TokenInfo, value: number | undefined): Access | null {
   if (value === undefined || !NO_SUCH_LOGIN.has(value)) return null;
-  return hasFlag(token, CKF.USER_PIN_INITIALIZED) ? 'public' : 'no-login';
+  return hasFlag(token, CKF.USER_PIN_INITIALIZED) ? 'login-impossible' : 'no-login';
 }

@@ -15,9 +15,10 @@ import type { KeyFacts } from './key-facts.ts';
  * CKA_TRUSTED.
  */
 export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string | null {
-  if (facts.failure !== undefined) return `has a type that the module cannot report (${facts.failure})`;
+  if (facts.failure !== undefined)
+    return `has a type that the module cannot report (C_GetAttributeValue: ${facts.failure})`;
   if (facts.unread !== undefined)
-    return `has an attribute that the module keeps failing to read: ${facts.unread.name} (${ckrName(facts.unread.failure)}); if the device is busy, try again later`;
+    return `has an attribute that the module keeps failing to read: ${facts.unread.name} (C_GetAttributeValue: ${ckrName(facts.unread.failure)}); if the device is busy, try again later`;
   if (facts.class === 'public') return null;
   if (facts.attributes.extractable !== true) {
     return facts.attributes.extractable === undefined

@@ -46,6 +46,12 @@ export async function searchOtherObjects(token: Token): Promise<void> {
 
 /** Lists everything besides the keys. One entry stands for each class that the device cannot list. */
 export async function allOtherObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  // Every verdict about a whole device needs this list.
+  if (token.access === 'pin-missing') {
+    const problem =
+      'the token has a user PIN, and the devices file has none. Without a login, its private objects are hidden.';
+    throw token.fail('login-refused', problem, 'Add the PIN to the entry of the device: pin: { env: … }');
+  }
   const unlisted = new Map<SearchedClass, OtherObject>();
   const note: OnFailure = ({ searched, words: name }) => {
     const label = labelHex(`unlisted ${CLASS_WORDS[searched]}`);
@@ -61,14 +67,19 @@ export async function allOtherObjects(token: Token, salt: Uint8Array | null): Pr
   ]);
   const unknown = await unknownObjects(token, salt, [...all, ...certificates], data);
   const failures = [...unlisted].toSorted(([one], [other]) => one.localeCompare(other, 'en'));
-  return [...known, ...unknown, ...failures.map(([, failure]) => failure), ...(token.lacksLogin ? [UNSEEN] : [])];
+  return [
+    ...known,
+    ...unknown,
+    ...failures.map(([, failure]) => failure),
+    ...(token.access === 'login-impossible' ? [UNSEEN] : []),
+  ];
 }
 
 const UNSEEN: OtherObject = {
   kind: 'hidden',
   id: '',
   label: labelHex('private objects'),
-  name: 'the private objects (the token has a user PIN, and keyferry has not logged in; it needs "pin:" in the devices file)',
+  name: 'the private objects of a token that has a user PIN, but accepts no login',
   digest: null,
   owners: [],
 };

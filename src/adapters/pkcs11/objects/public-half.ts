@@ -30,7 +30,17 @@ type SpkiResult = { readonly spki: Uint8Array } | { readonly lacking: string };
 export async function spkiOf(token: Token, object: KeyFacts): Promise<Uint8Array> {
   const result = await findSpki(token, object);
   if ('spki' in result) return result.spki;
+  if (object.class === 'public') await requireNumbers(token, object);
   throw token.fail('capability-missing', `${result.lacking}.`);
+}
+
+/** Throws CryptokiError if the module fails to read what makes up this public key. */
+export async function requireNumbers(token: Token, { handle, type }: Pick<KeyFacts, 'handle' | 'type'>): Promise<void> {
+  const numbers: Partial<Record<KeyType, readonly number[]>> = {
+    rsa: [CKA.MODULUS, CKA.PUBLIC_EXPONENT],
+    ec: [CKA.EC_POINT],
+  };
+  await token.read(handle, numbers[type] ?? [CKA.KEY_TYPE]);
 }
 
 /** Like `spkiOf`, but reads the facts of the object first. */

@@ -27,6 +27,7 @@ import {
 import { isTemplateRefusal, isUnexplained, mayPass } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
+import type { PartialReading } from '../module/retried-reads.ts';
 import type { Token } from '../token.ts';
 import { scopedState } from '../token-cache.ts';
 import { numberOfAlgorithm } from './key-algorithms.ts';
@@ -251,7 +252,6 @@ const NAMES: ReadonlyMap<number, string> = new Map<number, string>([
   [CKA.VERIFY_RECOVER, 'verify-recover'],
   [CKA.LABEL, 'label'],
   [CKA.ID, 'id'],
-  [CKA.CLASS, 'class'],
   [CKA.KEY_TYPE, 'type'],
 ]);
 
@@ -292,6 +292,22 @@ export async function differencesAfterSetting(
   return await differences(token, handle, template, undefined, ownSession);
 }
 
+/** Throws CryptokiError if the module fails to read an attribute that must be compared after each creation. */
+export async function requireReadable(token: Token, handle: Handle, template: Template): Promise<void> {
+  const keyClass = KEY_CLASSES.find((each) => CKO_OF[each] === classOf(template)) ?? 'secret';
+  const needed = template.required.filter(({ type, value }) => NAMES.has(type) && !isSame(value, null));
+  try {
+    const readings: readonly PartialReading[] = await token.readWithFacts(handle, keyClass, [
+      CKA.TOKEN,
+      ...needed.map(({ type }) => type),
+    ]);
+    for (const { failure } of readings)
+      if (failure !== undefined) throw new CryptokiError('C_GetAttributeValue', failure);
+  } finally {
+    token.cache.forget(handle);
+  }
+}
+
 interface Deviation {
   readonly expected: Attribute;
   readonly violation: Violation;
@@ -312,7 +328,7 @@ async function findDeviations(
   const types = requested.map(({ type }) => type);
   const objectClass = classOf(template);
   const keyClass = KEY_CLASSES.find((each) => CKO_OF[each] === objectClass);
-  const readings =
+  const readings: readonly PartialReading[] =
     ownSession === undefined && keyClass !== undefined
       ? await token.readWithFacts(handle, keyClass, types)
       : await token.read(handle, types, ownSession);
@@ -323,7 +339,11 @@ async function findDeviations(
     const actual = readings[index]?.value ?? null;
     if (isSame(expected.value, actual)) continue;
     const name = NAMES.get(expected.type) ?? '';
-    const message = `${token.name}: ${name} should be ${valueText(expected)}, but the device says ${actual === null ? 'nothing' : valueText({ type: expected.type, value: actual })}.`;
+    const shown = actual === null ? 'nothing' : valueText({ type: expected.type, value: actual });
+    const message =
+      readings[index]?.failure === undefined
+        ? `${token.name}: ${name} should be ${valueText(expected)}, but the device says ${shown}.`
+        : `${token.name}: the module keeps failing to read ${name} (C_GetAttributeValue).`;
     const violation = { code: PERMISSIONS.has(expected.type) ? code : 'attribute-mismatch', message } as const;
     deviations.push({ expected, violation });
   }
@@ -352,7 +372,7 @@ function isSame(expected: Uint8Array, actual: Uint8Array | null): boolean {
   return Buffer.compare(expected, actual) === 0;
 }
 
-const TEXTS: ReadonlySet<number> = new Set([CKA.LABEL, CKA.ID, CKA.CLASS, CKA.KEY_TYPE]);
+const TEXTS: ReadonlySet<number> = new Set([CKA.LABEL, CKA.ID, CKA.KEY_TYPE]);
 
 function valueText(attribute: Attribute): string {
   if (TEXTS.has(attribute.type)) return `0x${hexOf(attribute.value)}`;

@@ -1,7 +1,7 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../../../device/certificate-room.ts';
 import { note } from '../../../device/kit/action.ts';
-import { CKO } from '../module/constants.ts';
+import { CKA, CKO } from '../module/constants.ts';
 import { CryptokiError } from '../module/cryptoki.ts';
 import { answerOrRefusal, discard } from '../module/optional-calls.ts';
 import { allCertificates } from '../objects/certificates.ts';
@@ -43,6 +43,11 @@ async function takesCertificate(token: Token): Promise<boolean> {
   if (!token.isProbing) return true;
   const handles = await answerOrRefusal(() => sessionObjectsOf(token, CKO.CERTIFICATE));
   if (handles instanceof CryptokiError) return false;
-  await discard(token, ...handles);
-  return true;
+  try {
+    // The run reads each new certificate back.
+    for (const handle of handles) await token.read(handle, [CKA.VALUE]);
+    return true;
+  } finally {
+    await discard(token, ...handles);
+  }
 }

@@ -26,9 +26,7 @@ export async function blockingRefused(
   try {
     return await preview(calls);
   } catch (error) {
-    // Without an object, there is nothing to block but the whole plan.
-    const hasObjects = calls.every((args) => Object.values(args).some(isKeyRef));
-    if (!isRefused(error) || !hasObjects || !(await isAnswering(token, 'searches'))) throw error;
+    if (!isRefused(error) || !(await isAnswering(token, 'searches'))) throw error;
   }
   const findings: (readonly Finding[])[] = [];
   // Objects of one kind need the same calls. A preview for each object would wait for the same retries each time.

@@ -23,7 +23,7 @@ import {
 } from '../../../keys/trial.ts';
 import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { pairAttributes, pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
+import { pairAttributes, pairAttributesFor, publicUsageFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';
 import { boolAttribute, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import {
@@ -42,7 +42,7 @@ import { withRetry } from '../module/retried-reads.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { marksLocalKeys } from '../objects/local-keys.ts';
-import { publicNumbers, spkiAt } from '../objects/public-half.ts';
+import { publicNumbers, requireNumbers, spkiAt } from '../objects/public-half.ts';
 import { createObject, differencesAfterSetting, makeWith, type Template, templateOf } from '../objects/template.ts';
 import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
 import { mechanismOn, type Verb } from '../operations/fallbacks.ts';
@@ -52,6 +52,7 @@ import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
+import { doubtedTypes } from './generation-trial.ts';
 import { dropRefusedAttributes } from './optional-attributes.ts';
 import { lacksSessionKeys } from './session-objects.ts';
 import type { ResolvedWrap } from './wrap-probe.ts';
@@ -149,6 +150,7 @@ export class RouteTrials {
           'refused',
           `${kindName(kind)} keys arrive on ${token.name} with other material under ${mechanism}`,
         );
+      if (sent.spki !== undefined) await this.#publicHalf(kind, sent.spki);
       const fingerprint = sent.fingerprint && (await this.#fingerprint(copy, salt, [sent.fingerprint.method]));
       return { fingerprint, isPair: isOfPair === true };
     });
@@ -300,6 +302,28 @@ export class RouteTrials {
     );
   }
 
+  /** A private key moves together with its public key. */
+  async #publicHalf(kind: TrialKind, spki: Uint8Array): Promise<void> {
+    const token = this.#token;
+    const create = async (): Promise<SessionKey> => {
+      const template = this.#template(
+        { ...kind, class: 'public' },
+        publicUsageFor(kind.usage),
+        publicNumbers(kind.type, spki),
+      );
+      const handle = this.#keep(await createObject(token, template));
+      await requireNumbers(token, { handle, type: kind.type });
+      return { handle };
+    };
+    const what = `take the public keys of ${kindName(kind)} pairs`;
+    await this.#once(`public ${JSON.stringify(kind)}`, () => this.#runKey('public', what, create)).catch(
+      (error: unknown) => {
+        // The private key has arrived, so the trial counts even on a device without public session keys.
+        if (!(error instanceof Stopped) || error.obstacle.result === 'refused') throw error;
+      },
+    );
+  }
+
   #throwAwayKey(kind: TrialKind): Promise<SessionKey> {
     return this.#once(JSON.stringify(kind), async () => {
       if (isTooLongToTry(kind))
@@ -318,6 +342,7 @@ export class RouteTrials {
   }
 
   #lacksKey(kind: TrialKind, more: Partial<Obstacle> = {}): Stopped {
+    doubtedTypes(this.#token).add(kind.type);
     const reason = `${this.#token.name} cannot generate such a key`;
     return this.#stop('not-tried', reason, kind === KEK ? more : { ...more, lacksKey: true });
   }

@@ -5,15 +5,17 @@
 
 import { randomBytes } from 'node:crypto';
 import type { KeyRecord } from '../../../keys/key-record.ts';
-import { testKey, wrapUnderAes } from '../../../keys/test-key.ts';
+import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
 import { CKO_OF, ckkOf, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { attempt, discard } from '../module/optional-calls.ts';
 import { numberOfAlgorithm } from '../objects/key-algorithms.ts';
 import { createSessionKey } from '../operations/session-keys.ts';
+import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
+import type { ResolvedWrap } from './wrap-probe.ts';
 
 /** An EC key is on P-256. */
 export type TrialKind = Pick<KeyRecord, 'class' | 'type' | 'bits' | 'algorithm'>;
@@ -28,17 +30,14 @@ export async function withTrialKey<T>(
   attributes: readonly Attribute[],
   use: (handle: Handle) => Promise<T>,
 ): Promise<T | null> {
-  const isWhole = kind.class === 'secret' && kind.bits % 64 === 0 && kind.bits >= 128;
-  const wrap = token.abilities.unwrap.get(isWhole ? 'aes-kw' : 'aes-kwp');
   const ckk = ckkOf(kind.type) ?? numberOfAlgorithm(kind.algorithm);
-  if (token.abilities.sessionKeyWay === null || wrap === undefined || ckk === undefined) return null;
-  const { bytes: material } = await testKey(kind);
-  const kekBytes = randomBytes(16);
-  const kek = await attempt(() => createSessionKey(token, kekBytes, CKA.UNWRAP));
-  if (kek === null) return null;
-  const handles = [kek];
+  if (ckk === undefined) return null;
+  const handles: Handle[] = [];
   try {
-    const bytes = wrapUnderAes(wrap.name, kekBytes, material);
+    const carrier = (await underAes(token, kind, handles)) ?? (await underRsa(token, kind));
+    if (carrier === null) return null;
+    const { wrap, kek } = carrier;
+    const bytes = carrier.wrapKey((await testKey(kind)).bytes);
     if (bytes === null) return null;
     const required = [
       ...sessionKeyTemplate(CKO_OF[kind.class], ckk, { PRIVATE: true, SENSITIVE: true }),
@@ -52,4 +51,33 @@ export async function withTrialKey<T>(
   } finally {
     for (const handle of handles) await discard(token, handle);
   }
+}
+
+/** A key of the device under which this process can wrap. */
+interface Carrier {
+  readonly wrap: ResolvedWrap;
+  readonly kek: Handle;
+  readonly wrapKey: (material: Uint8Array) => Uint8Array | null;
+}
+
+/** Adds its key to `handles`, which the caller destroys. */
+async function underAes(token: Token, kind: TrialKind, handles: Handle[]): Promise<Carrier | null> {
+  const isWhole = kind.class === 'secret' && kind.bits % 64 === 0 && kind.bits >= 128;
+  const wrap = token.abilities.unwrap.get(isWhole ? 'aes-kw' : 'aes-kwp');
+  if (token.abilities.sessionKeyWay === null || wrap === undefined) return null;
+  const kekBytes = randomBytes(16);
+  const kek = await attempt(() => createSessionKey(token, kekBytes, CKA.UNWRAP));
+  if (kek === null) return null;
+  handles.push(kek);
+  return { wrap, kek, wrapKey: (material) => wrapUnderAes(wrap.name, kekBytes, material) };
+}
+
+/** This is the second choice, because the device needs time to generate the pair. */
+async function underRsa(token: Token, kind: TrialKind): Promise<Carrier | null> {
+  const wrap = [...token.abilities.unwrap.values()].find((each) => each.kind === 'rsa-oaep');
+  const canGenerate = token.isProbing && token.profile.rsaKeyPairGen.some((type) => token.mechanisms.has(type));
+  if (kind.class !== 'secret' || wrap === undefined || !canGenerate) return null;
+  const pair = await attempt(() => transportPair(token));
+  if (pair === null) return null;
+  return { wrap, kek: pair.privateKey, wrapKey: (material) => wrapUnderRsa(wrap.name, pair.publicKey, material) };
 }

@@ -135,8 +135,6 @@ export async function openProbe(wrapped: Uint8Array, { kind, hash }: RsaFormat):
   }
 }
 
-export { attempt, discard };
-
 const AMBIGUOUS: ReadonlySet<number> = new Set([CKM.AES_KEY_WRAP_PAD]);
 
 /** refused: the device has not wrapped the key. other: the result has another format. */

@@ -6,7 +6,7 @@
 import { FINGERPRINT_METHODS } from '../../../keys/fingerprint.ts';
 import { whyNoStatement } from '../../../keys/statement.ts';
 import { WITHOUT_SWITCH_OFF } from '../../../keys/working-key.ts';
-import { hasMaterial, saltBytes } from '../../../proof/material.ts';
+import { oldKeyHas, saltBytes } from '../../../proof/material.ts';
 import type { UnusedStatement } from '../../entry.ts';
 import { outOfService } from '../../out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
@@ -55,7 +55,7 @@ async function stillHolds(key: GoingKey, stated: UnusedStatement): Promise<Answe
   if (kind !== 'check' && !hasConsent(key)) return open('in-use', NO_CONSENT);
   if (isUnseen(key)) return met(stays.statement(stated.text));
   const material = stated.fingerprint && { fingerprint: stated.fingerprint, salt: stated.by.salt };
-  const isSame = await hasMaterial(old.bound, old.record.locator, material);
+  const isSame = await oldKeyHas(old.bound, old.record.locator, material);
   if (isSame === false) return open('in-use', `another key had its name at step 2; ${AGAIN}`);
   // The device may go without such a key, but keyferry must not delete something of which it knows only the name.
   if (isSame === null && kind !== 'check') return open('in-use', UNIDENTIFIED);

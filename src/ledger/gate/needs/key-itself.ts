@@ -3,7 +3,7 @@ import type { BoundDevice } from '../../../device/adapter.ts';
 import { formsOfName, hasName } from '../../../keys/key-name.ts';
 import { isOtherKcv, type KeyRecord } from '../../../keys/key-record.ts';
 import { namedKey } from '../../../plan-model/key-list.ts';
-import { hasMaterial, materialOf, readIfThere } from '../../../proof/material.ts';
+import { materialOf, oldKeyHas, readIfThere } from '../../../proof/material.ts';
 import { type Answer, met, open } from '../answers.ts';
 import { type GoingCopy, type GoingKey, isUnseen } from '../going.ts';
 import { usesLostSince } from './uses.ts';
@@ -59,7 +59,7 @@ async function hasOtherMaterial(
   if (isOtherKcv(planned.kcv, source.kcv)) return true;
   const material = materialOf(planned.locator, scene.options.salt);
   if (material === undefined) return false;
-  const isSame = await hasMaterial(holder, planned.locator, material);
+  const isSame = await oldKeyHas(holder, planned.locator, material);
   if (isSame !== null) return !isSame;
   // The planned key could compute this fingerprint. Only a use that is switched off explains why it no longer can.
   return usesLostSince(planned, source).length === 0;

@@ -10,7 +10,7 @@ import { filterOf } from '../../../../src/adapters/cloudhsm/runbook/cloudhsm-cli
 import { checkInFile } from '../../../../src/adapters/cloudhsm/runbook/key-mgmt-util.ts';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
 import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
-import { CKA, CKF, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKF, CKK, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Finding, KeyDevice } from '../../../../src/device/adapter.ts';
 import { parametersOf } from '../../../../src/keys/curve.ts';
@@ -194,6 +194,20 @@ describe('key pairs in FIPS mode', () => {
       expect(worked).toEqual([CKM.RSA_PKCS]);
     },
   );
+
+  test('the refusal of PKCS#1 v1.5 shows no wrong key, even if the mode is not recognised', async () => {
+    const { stub } = watching(() => refuse(CKR.FUNCTION_FAILED));
+    const withoutTripleDes = mechanisms.filter(({ type }) => type !== CKM.DES3_ECB);
+    const prove = await pairFor('decrypt', { personality: { mechanisms: withoutTripleDes }, stub });
+    await expect(prove()).rejects.toMatchObject({ code: 'device-busy' });
+  });
+
+  test('the mode is recognised on a cluster that takes no triple-DES key, and the plan says what to do', async () => {
+    const refusedTemplates = [{ keyType: CKK.DES3, refusal: CKR.ATTRIBUTE_VALUE_INVALID }];
+    const { device } = await openCluster({ personality: { mechanisms, refusedTemplates } });
+    expect((await device.describe()).capabilities.onlyDecryptsTripleDes).toBe(true);
+    expect(await arrival(device, { type: 'des3', bits: 192 })).toEqual(only('block', 'needs an AES successor'));
+  });
 
   test('a failure of OAEP stays an error', async () => {
     const { stub } = watching(() => refuse(CKR.FUNCTION_FAILED));
@@ -411,4 +425,9 @@ test('runbooks do not ask the cluster for the check value of an HMAC key', () =>
   const key = { ...named, class: 'secret', type: 'generic-secret', bits: 256, kcv: 'a1b2c3', attributes: {} } as const;
   expect(JSON.stringify([filterOf(key), checkValue(key), checkInFile(key, 'stem')])).not.toContain('a1b2c3');
   expect(filterOf({ ...key, type: 'aes' }).text).toContain('a1b2c3');
+});
+
+test('an Ed25519 key is refused with its reason', async () => {
+  const key = { class: 'private', type: 'other', algorithm: 'ed25519', curve: 'Ed25519' } as const;
+  expect(await arrival((await openCluster()).device, key)).toEqual(only('block', 'only in a form of its vendor'));
 });

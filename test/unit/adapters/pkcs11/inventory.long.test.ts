@@ -103,7 +103,7 @@ describe('the inventory', () => {
     const records = await listKeys(device, { fingerprint: { salt: SALT, methods: ['encrypt-ecb'] } });
     records.sort((a, b) => a.label.localeCompare(b.label));
     expect(records.map(({ label, type, exportable, reason }) => [label, type, exportable, reason])).toEqual([
-      ['', 'other', false, 'has a type that the module cannot report (CKR_FUNCTION_FAILED)'],
+      ['', 'other', false, 'has a type that the module cannot report (C_GetAttributeValue: CKR_FUNCTION_FAILED)'],
       ['two', 'aes', true, null],
     ]);
     for (const key of keys.slice(1)) expect((await device.read(key)).label).toBe('two');

@@ -60,7 +60,11 @@ describe('a read that fails', () => {
     Object.assign(fault, { attribute, times: Number.POSITIVE_INFINITY });
     const listed = await listKeys(device, { classes: ['secret'] });
     expect(listed.map(({ isUnclear, exportable, reason }) => [isUnclear, exportable, reason])).toEqual(
-      Array(2).fill([true, false, expect.stringContaining(`keeps failing to read: ${name} (CKR_FUNCTION_FAILED)`)]),
+      Array(2).fill([
+        true,
+        false,
+        expect.stringContaining(`keeps failing to read: ${name} (C_GetAttributeValue: CKR_FUNCTION_FAILED)`),
+      ]),
     );
     await expect(device.read(key)).rejects.toMatchObject({ code: 'device-busy' });
     await expect(device.perform(wrapCall(odd, route))).rejects.toMatchObject({ code: 'device-busy' });

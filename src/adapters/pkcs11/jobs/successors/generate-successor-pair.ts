@@ -40,13 +40,13 @@ import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import { certificatesWithId } from '../../objects/certificates.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
-import { spkiAt } from '../../objects/public-half.ts';
+import { requireNumbers, spkiAt } from '../../objects/public-half.ts';
 import { differences } from '../../objects/template.ts';
 import { ecdhFindings } from '../../operations/key-agreement.ts';
 import { canSign, signRandomData } from '../../operations/signature.ts';
+import { generationFindings, OTHER_GENERATOR } from '../../probes/generation-trial.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
-import { generationFindings } from './generation-trial.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR_PAIR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -87,6 +87,7 @@ async function trialFindings(token: Token, successor: NewPair): Promise<readonly
   return await generationFindings(token, {
     kind: { class: 'private', type: successor.kind.type },
     words: kindOf(successor.kind),
+    wayOn: OTHER_GENERATOR,
     templates: [templates.public, templates.private],
     async generate(session, [publicPart = [], privatePart = []]) {
       const { privateKey, publicKey } = await token.module.C_GenerateKeyPair(
@@ -95,10 +96,11 @@ async function trialFindings(token: Token, successor: NewPair): Promise<readonly
         publicPart,
         privatePart,
       );
-      return [privateKey, publicKey];
+      return [publicKey, privateKey];
     },
-    async use([handle = 0n]) {
+    async use([publicKey = 0n, handle = 0n]) {
       const { kind, attributes } = successor;
+      await requireNumbers(token, { handle: publicKey, type: kind.type });
       if (attributes.private.sign === true) await signRandomData(token, { ...kind, handle });
     },
   });

@@ -32,16 +32,15 @@ import {
   type NewSecretKey,
   NO_USAGE,
   secretKeyTemplate,
+  trySecretKey,
 } from '../../actions/generate-key.ts';
-import { KEY_GENERATION } from '../../module/attribute-codec.ts';
-import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
 import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
 import { differences } from '../../objects/template.ts';
+import { OTHER_GENERATOR } from '../../probes/generation-trial.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
-import { generationFindings } from './generation-trial.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -56,7 +55,7 @@ function successorOf(token: Token, args: Args): NewSecretKey | string {
   const problem = generationProblem(token, successor);
   if (problem === null) return successor;
   const canUseAes = type === 'des3' && generationProblem(token, { type: 'aes', bits: 256 }) === null;
-  return canUseAes ? `${problem}; for an AES successor, use -i type=aes-256` : problem;
+  return canUseAes ? `${problem}; ${AES_SUCCESSOR}` : problem;
 }
 
 function requireSuccessor(token: Token, args: Args): NewSecretKey {
@@ -81,15 +80,7 @@ function existingKeys(index: ObjectIndex): Existing {
 
 const placeOf = ({ id, label }: Pick<ObjectName, 'id' | 'label'>): string => (id === '' ? `/${label}` : id);
 
-function trialFindings(token: Token, successor: NewSecretKey): Promise<readonly Finding[]> {
-  const mechanism = { type: KEY_GENERATION[successor.type] ?? CKM.AES_KEY_GEN };
-  return generationFindings(token, {
-    kind: { class: 'secret', type: successor.type },
-    words: kindOf(successor),
-    templates: [secretKeyTemplate(token, successor, '')],
-    generate: async (session, [attributes = []]) => [await token.module.C_GenerateKey(session, mechanism, attributes)],
-  });
-}
+const AES_SUCCESSOR = 'for an AES successor, use -i type=aes-256';
 
 async function findingsFor(token: Token, existing: Existing, args: Args): Promise<readonly Finding[]> {
   const successor = successorOf(token, args);
@@ -107,7 +98,12 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const losses = [
     ...(await restrictionFindings(token, kind, args)),
     ...successorFindings(token, { ...successor, ...kind }),
-    ...(await trialFindings(token, successor)),
+    ...(await trySecretKey(
+      token,
+      successor,
+      kindOf(successor),
+      successor.type === 'des3' ? AES_SUCCESSOR : OTHER_GENERATOR,
+    )),
   ];
   const replaced = successorNote(successor);
   if (other === undefined) return [...losses, replaced];
