@@ -23,6 +23,7 @@ import type { BoundDevice } from './adapter.ts';
 import { byAge, hasExpired } from './certificate-files.ts';
 
 export type { Certificates };
+export { chainEnds, issuersOf };
 
 /** `unknown`: a certificate was requested, but nothing shows its content any more. `none`: nothing was requested. */
 export type Request = Expected | 'unknown' | 'none';

@@ -210,7 +210,7 @@ export interface ApprovalSubject {
   readonly labels?: string;
   /** The sentence from the playbook that the approvers sign. */
   readonly statement?: string;
-  /** The fields above, as the approvers sign them. Requests of 0.4.0 and earlier have one line for each field instead. */
+  /** The fields above, as the approvers sign them. Up to release 0.4.0, each field is one line instead. */
   readonly lines?: readonly string[];
 }
 

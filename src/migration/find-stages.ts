@@ -4,6 +4,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
+import { isConstantSerial } from '../device/serial-numbers.ts';
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -81,7 +82,8 @@ export async function findKeyStages(
   await requireEscrowDevice(work);
   const ledger = await ledgerIn(options.home, options);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
-  requireOtherDevices(survey.source, survey.targets, 'done');
+  // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
+  if (!isConstantSerial(survey.source.description.serial)) requireOtherDevices(survey.source, survey.targets, 'done');
   const records = survey.keys.map(({ record }) => record);
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });

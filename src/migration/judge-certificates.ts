@@ -4,8 +4,7 @@
  */
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { inheritanceOf } from '../device/returned-certificates.ts';
-import { chainEnds } from '../formats/certificates/chain.ts';
+import { chainEnds, inheritanceOf } from '../device/returned-certificates.ts';
 import { changesInWords } from '../keys/certificate-changes.ts';
 import { type NewName, renamed } from '../keys/key-record.ts';
 import {

@@ -60,7 +60,7 @@ export function openSqlite(options: SqliteOpenOptions): SqliteDatabase {
   const database = new DatabaseSync(locationOf(options), { readOnly });
   // Node.js ignores its own option `timeout` before 22.16.
   if (busyTimeoutMs > 0) database.exec(`PRAGMA busy_timeout = ${busyTimeoutMs}`);
-  // On macOS, a plain fsync leaves the data in the cache of the drive (https://sqlite.org/pragma.html#pragma_fullfsync).
+  // On macOS, a plain fsync leaves the data in the drive's cache (https://sqlite.org/pragma.html#pragma_fullfsync).
   database.exec('PRAGMA fullfsync = ON');
   return {
     exec: (sql) => database.exec(sql),

@@ -12,6 +12,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const MAX_COMMANDS = 8;
+const MAX_LINES = 30;
 
 class Newcomer {
   readonly fixture = new MigrationFixture();
@@ -52,13 +53,18 @@ class Newcomer {
     const named = await this.openWork('migrate', '--dry-run');
     const typed: string[] = [];
     let screen = await this.type('migrate --dry-run');
-    expect(screen.match(/^ +\d\. /gm)).toHaveLength(named.length);
+    const whole = await this.type('migrate --dry-run --verbose');
+    expect(whole.match(/^ +\d\. /gm)).toHaveLength(named.length);
+    const later = /will ask for: ([^.]*)\./.exec(screen)?.[1]?.split(';') ?? [];
+    expect([...(screen.match(/^ +\d\. /gm) ?? []), ...later]).toHaveLength(named.length);
     // The plan cannot count the files of a manifest that nobody has written yet, but it names what they will need.
-    const withFiles = /will need\s+--allow-plaintext\s+and\s+--cut-over/.test(screen)
+    const withFiles = /will need\s+--allow-plaintext\s+and\s+--cut-over/.test(whole)
       ? ['plaintext', 'file-cut-over']
       : [];
     const expected = [...named, ...withFiles, 'move'];
     while (!/^\w+ can go: /m.test(screen)) {
+      for (const part of screen.trimEnd().split('[y/N]'))
+        expect(part.split('\n').length, part).toBeLessThanOrEqual(MAX_LINES);
       this.paste(screen, fillIn);
       const [, next = ''] = /^ {2}Next: keyferry (.*)\n$/m.exec(screen.slice(screen.lastIndexOf('  Next:'))) ?? [];
       expect(typed.push(next), screen).toBeLessThan(MAX_COMMANDS);

@@ -103,7 +103,7 @@ export class ApprovalView {
     const name = escapeControls(first.approver);
     await this.#screen.result('Each approver reads the file and signs it with their own key, for example:');
     await this.#screen.text(
-      `  openssl dgst -sha256 -sign ${name}.key -out ${name}.sig ${escapeControls(first.file)}\n`,
+      `  openssl dgst -sha256 -sign ${name}.key -out ${name}.sig ${escapeControls(quotedPath(first.file))}\n`,
     );
     await this.#screen.next(`approve ${subject} --as ${name} --signature ${name}.sig`);
   }

@@ -3,8 +3,8 @@ import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
 
 /**
  * A CSR copies these extensions. The values are the contents of their object identifiers, in hex. Sources: RFC 5280
- * §4.2.1, RFC 7633 for TLS features, and RFC 3779 for IP addresses and AS numbers. An enterprise CA of Microsoft refuses a
- * request that names no template (MS-WCCE §3.2.2.6.2.1.4.1).
+ * §4.2.1, RFC 7633 for TLS features, and RFC 3779 for IP addresses and AS numbers. An enterprise CA of Microsoft
+ * refuses a request that names no template (MS-WCCE §3.2.2.6.2.1.4.1).
  */
 export const COPIED = {
   'key usage': '551d0f',

@@ -1,4 +1,4 @@
-/** Certificate authorities that need no other program, and keys with certificates on the simulated HSMs of a fixture. */
+/** Certificate authorities that need no other program, and certified keys on the simulated HSMs of a fixture. */
 import {
   createCipheriv,
   createPublicKey,

@@ -43,7 +43,7 @@ describe('the statement that an approver signs', () => {
     expect(text).toMatch(/\naction: cluster\.unwrap-key\nplaybook: a-to-b\ndevices: lab\nkeys: 3 of 4 will move\n$/);
     const [device] = aPlanHead().devices;
     const plan = aPlanHead({ devices: device === undefined ? [] : [{ ...device, serial: 'Sé\n1' }] });
-    expect(subjectOf({ target: 'cluster', action: 'unwrap-key' }, plan)).toEqual({
+    expect(subjectOf({ target: 'cluster', action: 'unwrap-key' }, plan)).toMatchObject({
       action: 'cluster.unwrap-key',
       playbook: 'a-to-b (From A to B)',
       devices: 'lab (serial S\\u{e9}\\u{a}1, simulated)',
@@ -100,4 +100,14 @@ describe('an approval request', () => {
   test('is valid for one day by default', () => {
     expect(DEFAULT_VALID_FOR_MS).toBe(86_400_000);
   });
+});
+
+test('long statements are folded, and none of their lines looks like a field', () => {
+  const trustStatements = [`For 4 keys (a, b, c, …), Anna says: ${'keys: none '.repeat(30)}`];
+  const about = subjectOf({ target: 'old', action: 'delete-key' }, aPlanHead({ trustStatements }));
+  const request = { step: 'destroy', nonce: '00', expiresAt: 0, about };
+  const text = statementText({ run: 'run', digest: '00', approver: 'anna', request });
+  expect(text).toContain('statement:\n- For 4 keys (a, b, c, ...), Anna says:');
+  expect(text).not.toMatch(/.{101}/);
+  expect(text.match(/^keys:/gm)).toHaveLength(1);
 });

@@ -89,7 +89,7 @@ type Call = Parameters<typeof underGeneralName.perform>[1];
 
 /**
  * A key leaves only under a wrap key that delegates all its capabilities, also those that no other device knows. The
- * transport key of a run serves all keys of the plan, and is deleted at the end. So it delegates all that the login may.
+ * transport key of a run serves all keys of the plan, and is deleted at the end. So it delegates all it may.
  */
 function forAllKeys<Given extends Pick<Call, 'mark'> & { readonly args: Partial<Call['args']> }>(call: Given): Given {
   const { args, mark } = call;

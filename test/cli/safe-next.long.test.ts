@@ -1,0 +1,85 @@
+/** The screens of a migration suggest only what can help, and its evidence has the times of the events. */
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect, test } from 'vitest';
+import type { OpenWorkDocument } from '../../src/report/documents.ts';
+import { newPair, putPair } from '../support/migration/certified-keys.ts';
+import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
+
+test('waves whose names give no order are listed, and the smallest comes first', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('app-', 3);
+  fixture.write('keys.csv', 'label,wave\napp-0001,main\napp-0002,main\napp-0003,pilot\n');
+  fixture.describe('keys: keys.csv');
+  const { stdout } = await fixture.keyferry('migrate', '--dry-run');
+  expect(stdout).toMatch(/they are: pilot, main\n {2}Next: keyferry migrate --wave pilot\n/);
+});
+
+test('a key that no route takes gets its reason everywhere, and neither an escrow copy nor another task', async () => {
+  const fixture = new MigrationFixture(
+    simulated('source', 'yubihsm') + simulated('target', 'kms') + simulated('spare', 'yubihsm'),
+  );
+  await fixture.fill('legacy-', 1, { type: 'aes-128' });
+  fixture.describe('escrow: spare');
+  expect((await fixture.migrate(3, '--allow-plaintext')).runs).toEqual([]);
+  expect((await fixture.keyferry('check')).stdout).toContain('only AES-256');
+  const { openWork } = await fixture.json<OpenWorkDocument>(0, 'overview');
+  expect(openWork).toMatchObject([{ what: 'decision', text: expect.stringContaining('only AES-256') }]);
+});
+
+test('migrate ends well if a later run has moved the key that failed', async () => {
+  const Action = ['Create*', 'List*', 'Describe*', 'Get*', 'Tag*', 'Import*', 'Sign', 'Verify'].map(
+    (name) => `kms:${name}`,
+  );
+  const policy = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Resource: '*', Action }] });
+  const account = simulated('target', 'kms', `, account: "111122223333", wrapping-keys: 1, iam-policy: ${policy}`);
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + account + simulated('spare', 'yubihsm'));
+  await fixture.fill('web-', 1, { type: 'ec-p256' });
+  const administeredBy = (user: string): void =>
+    fixture.describe(`escrow: spare\ninputs: { administrators: "arn:aws:iam::111122223333:user/${user}" }`);
+  administeredBy('other');
+  expect((await fixture.keyferry('migrate', '--yes')).code).not.toBe(0);
+  administeredBy('keyferry');
+  expect((await fixture.migrate(0)).state).toBe('done');
+});
+
+test('migrate refuses one token under two names, and a migration in the place of a plan', async () => {
+  const source = simulated('source', 'pkcs11');
+  const fixture = new MigrationFixture(source + source.replace('source', 'target'));
+  await fixture.fill('app-', 1);
+  expect(JSON.stringify(await fixture.migrate(2, '--dry-run'))).toContain('are the same device');
+  expect(JSON.stringify(await fixture.migrate(2, 'migration.yaml'))).toContain('--migration migration.yaml');
+});
+
+test('operator, approvers and auditors read of an unanswered CSR, and a statement keeps its date', async () => {
+  const UNANSWERED = 'No certificate has answered the CSRs for 1 replaced key (web)';
+  const fixture = new MigrationFixture();
+  await fixture.fill('data-', 1, { isExportable: false });
+  await putPair(fixture, 'web', newPair());
+  fixture.describe(`inputs: { subject: CN=web, elsewhere: "nothing, says Anna" }\n${trusting('web')}`);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  const stated = Date.now();
+  await atDay(31, async () => {
+    const { stdout } = await fixture.keyferry('retire', '--step', '3', '--yes');
+    expect(stdout).toContain(UNANSWERED);
+    expect(stdout).toContain('Next: keyferry approval-request');
+    const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
+    expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8')).toContain(UNANSWERED);
+  });
+  await atDay(32, async () => {
+    await fixture.sign();
+    const signed = Date.now() - 1000;
+    expect((await fixture.retire(0, 3)).check?.sentence).toContain(
+      'only public keys or certificates of destroyed keys',
+    );
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8').replaceAll(/<[^>]*>/g, ' ');
+    const timeAfter = (words: string): number =>
+      Date.parse(new RegExp(`${words}\\s+([\\d: -]+UTC)`).exec(page)?.[1] ?? '');
+    expect(page).toContain(UNANSWERED);
+    expect(timeAfter('nothing, says Anna')).toBeLessThanOrEqual(stated);
+    expect(timeAfter('UTC to')).toBeGreaterThanOrEqual(signed);
+  });
+});
