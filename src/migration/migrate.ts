@@ -5,7 +5,7 @@
  */
 
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
@@ -104,7 +104,7 @@ async function savedPlanOf(options: MigrateOptions): Promise<SavedPlan | undefin
   if (options.plan === undefined) return undefined;
   if (isSaving(options))
     throw new KeyferryError('usage', 'The plan is in a file already; nothing was done.', {
-      hint: `Show it with: keyferry plan show ${quoted(options.plan)}`,
+      hint: `Show it with: keyferry plan show ${quotedPath(options.plan)}`,
     });
   return await (await import('./saved-plan.ts')).SavedPlan.open(options.plan, options);
 }
@@ -124,11 +124,11 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const { options, attendant, saved, runs } = command;
   const { work, planned, stageTasks, found } = draft;
   const cutOverKeys = await recordCutOver(command, draft);
-  let checked = await checkOpenObjects(work);
+  let checked = await checkOpenObjects(work, found);
 
   const ownOf = ({ objects }: OpenObjects): readonly CheckedObject[] =>
     objects.filter((object) => isListed(object, found.listed));
-  if (await keepCertificates(work, ownOf(checked))) checked = await checkOpenObjects(work);
+  if (await keepCertificates(work, ownOf(checked))) checked = await checkOpenObjects(work, found);
   const own = ownOf(checked);
   const stages = await (saved?.sharingStages(work, own) ?? sharingStages(work, own));
   for (const stage of stages) await planned.planAgain(stage);
@@ -138,7 +138,7 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
     await attendant.confirm?.(planToConfirm(work, { ...draft.parts, runs, stages: documents }));
     const stop = await runStages(work, planned, sharing, runs);
     if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
-    checked = await checkOpenObjects(work);
+    checked = await checkOpenObjects(work, found);
   }
 
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options });
@@ -159,8 +159,15 @@ interface OpenObjects {
   readonly objects: readonly CheckedObject[];
 }
 
-async function checkOpenObjects({ caller, migration, options }: OpenMigration): Promise<OpenObjects> {
-  const { objects, report } = await checkOldDevice(caller, { old: migration.from, others: [migration.to] }, options);
+async function checkOpenObjects(
+  { caller, migration, options }: OpenMigration,
+  { blocked }: MigrationDraft['found'],
+): Promise<OpenObjects> {
+  const { objects, report } = await checkOldDevice(
+    caller,
+    { old: migration.from, others: [migration.to] },
+    { ...options, blocked },
+  );
   // No stage can help a key that an application still uses. It is a task of the retirement.
   const open = objects.filter(({ result }) => !isCleared(result) && result.finding !== 'in-use');
   // The unconverted files of other waves hold up only the destruction.

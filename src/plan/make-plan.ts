@@ -24,7 +24,7 @@ import type { Pin } from './pinned-items.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { mayRun, templateReferences } from './preview-arguments.ts';
-import { trustStatementsIn, trustWarnings } from './replaced-signers.ts';
+import { trustStatementsIn, trustWarnings, unansweredIn } from './replaced-signers.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
 import { previewContext } from './step-preview.ts';
 import { switchedOffWarnings } from './switched-off-keys.ts';
@@ -158,11 +158,13 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     stated.length === 0
       ? undefined
       : await (await import('./working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
+  const unanswered = await unansweredIn(items, options, ledger);
   const notable = [
     ...notes,
     ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
     ...trustStatements,
+    ...unanswered,
     ...(await lateKeyWarnings({ playbook, inputs, items }, ledger)),
   ];
   const head: HeadWithoutDigest = {
@@ -220,7 +222,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ...(notable.length === 0 ? {} : { notable }),
     ...(trustStatements.length === 0 ? {} : { trustStatements }),
     ...(workingKeys === undefined ? {} : { workingKeys }),
-    ...(hasGrounds(counter.grounds) && { grounds: groundsInWords(counter.grounds) }),
+    ...(hasGrounds(counter.grounds) && { grounds: [...groundsInWords(counter.grounds), ...unanswered] }),
     ...(differences.length === 0 ? {} : { differences }),
     effects: effects.counted(openSteps, effective.canary === null ? 0 : sentCanaries),
     version: options.version,
