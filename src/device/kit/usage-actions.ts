@@ -132,7 +132,10 @@ function stopUsing<Connection extends ActingConnection>(
       const { attributes } = ref.record;
       const [early, planned] = [usesIn(attributes, before), plannedUses(ref)];
       if (hasFixedUses(ref.record) && early.length + planned.length > 0) return [block(whyFixed(ref.record))];
-      if (early.length > 0) return [block(`can still ${inList(early)}; run stop-encrypting first`)];
+      if (early.length > 0) {
+        const advice = (await usageSwitch.refusal(connection, early)) ?? 'run stop-encrypting first';
+        return [block(`can still ${inList(early)}; ${advice}`)];
+      }
       const isUnknown = establishes === 'decryption-off' && hasUnknownUses(ref.record);
       if (isUnknown && ref.record.class === 'private') return [block(UNKNOWN_USES)];
       if (planned.length === 0) return [{ level: 'duplicate', reason: `${inList(uses)} are already off` }];
