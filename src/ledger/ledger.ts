@@ -35,9 +35,9 @@ import {
 } from './entry.ts';
 import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
-import type { Grounds } from './gate/grounds.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import type { ManifestRows } from './manifest-rows.ts';
+import type { Grounds } from './records.ts';
 import type { TrustRecord } from './trust-record.ts';
 import type { RecordedUse, UsageRecord } from './usage-record.ts';
 

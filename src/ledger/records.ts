@@ -15,7 +15,6 @@ import type { Locator } from '../keys/key-record.ts';
 import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './gate/findings.ts';
-import type { Grounds } from './gate/grounds.ts';
 
 const FORMAT = 1;
 const FOLDER = 'ledger';
@@ -244,3 +243,17 @@ const damaged = (path: string, how: string): KeyferryError =>
   new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
     hint: 'Delete this file. The next run or check writes it again.',
   });
+
+/** The grounds of "can go", or of a destruction. keyferry has tried no application for any of them. */
+export interface Grounds {
+  /** Keys that were compared with their copies, here or by the site that has signed a receipt. */
+  readonly comparedKeys: number;
+  /** Keys whose copies count without a strong comparison. */
+  readonly uncomparedKeys: number;
+  readonly successors: number;
+  /** Listed files whose content a digest or an authentication tag has confirmed. */
+  readonly confirmedFiles: number;
+  readonly unconfirmedFiles: number;
+  /** Different statements, consents and decisions of people. */
+  readonly statements: number;
+}

@@ -5,23 +5,24 @@ import { describe, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { PlaybookFixture, playbooks, withAccount } from '../support/playbooks/playbook-fixture.ts';
 
-const shipped = (name) => readFileSync(join(REPOSITORY, `playbooks/${name}.yaml`), 'utf8');
+const shipped = (name: string) => readFileSync(join(REPOSITORY, `playbooks/${name}.yaml`), 'utf8');
 const MAIN = shipped('classic-to-cloudhsm');
 const COMPARED = 'source: "${{ key }}", target: "${{ steps.arrived.key }}"';
-const withLabel = (label) => MAIN.replace('      keep: "', (line) => `      label: ${JSON.stringify(label)}\n${line}`);
-const withWhere = (condition) => MAIN.replace('key.class == "secret"', condition);
-const comparing = (source, target) =>
+const withLabel = (label: string) =>
+  MAIN.replace('      keep: "', (line) => `      label: ${JSON.stringify(label)}\n${line}`);
+const withWhere = (condition: string) => MAIN.replace('key.class == "secret"', condition);
+const comparing = (source: string, target: string) =>
   MAIN.replace(COMPARED, `source: "\${{ ${source} }}", target: "\${{ ${target} }}"`);
-const withoutFinally = (text) => text.replace(/^finally:.*?\n\n/ms, '');
+const withoutFinally = (text: string) => text.replace(/^finally:.*?\n\n/ms, '');
 
-function withPlaybook(text) {
+function withPlaybook(text: string) {
   const fixture = new PlaybookFixture();
   fixture.devices = 'devices.simulated.yaml';
   fixture.write('mine.yaml', text);
   return fixture;
 }
 
-async function withKeys(text) {
+async function withKeys(text: string) {
   const fixture = withPlaybook(text);
   await fixture.fill('classic', 2, 0);
   return fixture;
@@ -48,9 +49,11 @@ describe('validate', () => {
     ['id: pair', /no step deletes the wrapping key/, withoutFinally(MAIN)],
   ])('warns at %s: %s', async (place, words, text) => {
     const fixture = withPlaybook(text);
-    const [{ line, column, message, hint }] = (await fixture.json('validate', 'mine.yaml')).playbooks[0].warnings;
+    const { code, stdout } = await fixture.keyferry('validate', 'mine.yaml', '--json');
+    const [{ line, column, message, hint }] = JSON.parse(stdout).playbooks[0].warnings;
+    expect(code).toBe(0);
     expect(`${message} ${hint}`).toMatch(words);
-    expect(text.split('\n')[line - 1].slice(column - 1, column - 1 + place.length)).toBe(place);
+    expect(text.split('\n')[line - 1]?.slice(column - 1, column - 1 + place.length)).toBe(place);
     expect((await fixture.keyferry('validate', 'mine.yaml', '--strict')).code).toBe(2);
   });
 
@@ -99,7 +102,7 @@ describe('the plan', () => {
     expect((await fixture.keyferry('plan', 'mine.yaml', '--items')).stdout).toContain('prod-payments-0002');
     await fixture.keyferry('plan', 'mine.yaml', '--out', 'plan.html');
     expect(readFileSync(join(fixture.dir, 'plan.html'), 'utf8')).toContain('prod-payments-0002');
-    expect((await fixture.json('run', 'saved.plan', '--dry-run')).items[1].effects).toEqual([
+    expect(await fixture.json('run', 'saved.plan', '--dry-run')).toHaveProperty('items.1.effects', [
       { fate: 'created', device: 'cluster', what: 'secret key', name: 'prod-payments-0002' },
     ]);
   });
@@ -114,7 +117,7 @@ describe('the plan', () => {
 
 test.each(['pkcs11', 'yubihsm'])('a wrapping key on %s is named until it is deleted', async (adapter) => {
   const fixture = new PlaybookFixture();
-  const device = (name) => `  ${name}: { adapter: ${adapter}, driver: simulated, state: state/${name} }\n`;
+  const device = (name: string) => `  ${name}: { adapter: ${adapter}, driver: simulated, state: state/${name} }\n`;
   fixture.write('devices.yaml', `devices:\n${device('source')}${device('target')}`);
   fixture.write('mine.yaml', withoutFinally(shipped('to-hsm')));
   await fixture.fill('source', 1, 0);

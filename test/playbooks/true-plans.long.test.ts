@@ -15,7 +15,7 @@ test.each(RUNS)('%s does what its plan shows (%#)', async (playbook, { prepare, 
   const fixture = new PlaybookFixture();
   const prepared = await prepare(fixture);
   const command = ['run', playbook, ...(Array.isArray(prepared) ? prepared : args), ...secrets];
-  const plan = await fixture.json(...command, '--dry-run');
+  const plan = JSON.parse((await fixture.keyferry(...command, '--dry-run', '--json')).stdout);
   const before = await snapshotOf(fixture, plan);
   const { code, stdout } = await fixture.finish([...command, '--yes'], secrets);
   expect(code).toBe(0);
@@ -27,12 +27,12 @@ const MAIN = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml')
 const KEYS = ['key', 'steps.pair.public_key', 'steps.pair.private_key', 'steps.wrapper.key', 'steps.arrived.key'].map(
   (name) => `\${{ ${name} }}`,
 );
-const OTHER_DEVICE = { classic: 'cluster', cluster: 'classic' };
+const OTHER_DEVICE: Record<string, string> = { classic: 'cluster', cluster: 'classic' };
 
 function* mutants() {
   for (const block of ['prepare', 'each', 'finally']) {
     for (const [index, step] of parse(MAIN)[block].entries()) {
-      const mutant = (how, ...steps) => {
+      const mutant = (how: string, ...steps: unknown[]) => {
         const playbook = parse(MAIN);
         playbook[block].splice(index, 1, ...steps);
         return [`${block} ${index + 1}, ${step.do}, ${how}`, playbook];
@@ -40,7 +40,7 @@ function* mutants() {
       yield mutant('dropped');
       const [role, action] = step.do.split('.');
       if (role in OTHER_DEVICE) yield mutant('on the other device', { ...step, do: `${OTHER_DEVICE[role]}.${action}` });
-      for (const [argument, value] of Object.entries(step.with).filter(([, each]) => KEYS.includes(each)))
+      for (const [argument, value] of Object.entries<string>(step.with).filter(([, each]) => KEYS.includes(each)))
         for (const other of KEYS.filter((each) => each !== value))
           yield mutant(`with ${other} as ${argument}`, { ...step, with: { ...step.with, [argument]: other } });
     }
@@ -53,7 +53,7 @@ test.each([...mutants()])('%s: it is refused, fails without harm, or follows its
   fixture.write('mutant.yaml', stringify({ ...playbook, canary: undefined }));
   const validated = await fixture.keyferry('validate', 'mutant.yaml');
   if (validated.code === 2) return expect(validated.stdout).toMatch(/mutant\.yaml:\d+:\d+/);
-  await PLAYBOOK_RUNS['classic-to-cloudhsm.yaml'].prepare(fixture);
+  await PLAYBOOK_RUNS['classic-to-cloudhsm.yaml']?.prepare(fixture);
   const planned = await fixture.keyferry('plan', 'mutant.yaml', '--json');
   // A device refuses the key of another device.
   if (planned.stdout === '') return expect(validated.stdout).toContain('but this step runs on');
@@ -66,9 +66,12 @@ test.each([...mutants()])('%s: it is refused, fails without harm, or follows its
   expect(await surprises(fixture, { plan, before, isComplete: code === 0 })).toEqual([]);
 
   const traces = await tracesIn(fixture);
-  const printsOf = (label) => traces.filter(({ name }) => name.includes(` ${label},`)).map(({ print }) => print);
+  const printsOf = (label: string) =>
+    traces.filter(({ name }) => name.includes(` ${label},`)).map(({ print }) => print);
   const rows = (await fixture.keyferry('report', '--format', 'csv')).stdout.split('\n');
-  const compared = Object.values(playbook.each.find((step) => step.do === 'verify.same-key')?.with ?? {});
+  const compared = Object.values(
+    playbook.each.find((step: { do: string }) => step.do === 'verify.same-key')?.with ?? {},
+  );
   for (const { label } of plan.items) {
     const [print] = printsOf(label);
     expect(print).toBeDefined();

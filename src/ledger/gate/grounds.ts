@@ -1,22 +1,9 @@
 /** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
 import { quantity } from '../../encoding/quantities.ts';
 import type { Decision } from '../entry.ts';
+import type { Grounds } from '../records.ts';
 import type { Answers } from './verdict.ts';
 import type { ProofKind } from './what-stays.ts';
-
-/** The grounds of "can go", or of a destruction. keyferry has tried no application for any of them. */
-export interface Grounds {
-  /** Keys that were compared with their copies, here or by the site that has signed a receipt. */
-  readonly comparedKeys: number;
-  /** Keys whose copies count without a strong comparison. */
-  readonly uncomparedKeys: number;
-  readonly successors: number;
-  /** Listed files whose content a digest or an authentication tag has confirmed. */
-  readonly confirmedFiles: number;
-  readonly unconfirmedFiles: number;
-  /** Different statements, consents and decisions of people. */
-  readonly statements: number;
-}
 
 const OF_PEOPLE: readonly ProofKind[] = ['statement', 'consent', 'decision'];
 
