@@ -36,9 +36,10 @@ async function judgeFile(file: SourceFile, manifest: string, context: PreviewCon
   const ofDevice = isConverting ? null : judgeDevice(file, record, context);
   if (ofDevice !== null) return ofDevice;
   const question = { manifest, devices: context.devices };
-  const isRewritten = await adapter.isRewrittenWithNewKey(file.path, question);
+  const current = await adapter.stateOf(file.path, record);
+  const isRewritten = current.state === 'none' && (await adapter.isRewrittenWithNewKey(file.path, question));
   if (isConverting && !isRewritten) return {};
-  const correction = await adapter.whyListedOtherwise(file.path, question);
+  const correction = await adapter.whyListedOtherwise(file.path, question, current);
   if (correction !== null) return { problem: `${file.place}: ${correction}` };
   return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
 }

@@ -2,7 +2,7 @@
  * A file that takes the place of another one gets its owner, mode, ACL and extended attributes, so that the same
  * programs can use it, and no others.
  */
-import { constants } from 'node:fs';
+import { constants, fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { systemReason } from '../../storage/read-file.ts';
 import { ignoreFixedMode } from '../../storage/write-file.ts';
@@ -29,7 +29,7 @@ export async function whyRightsAreLost(path: string): Promise<string | null> {
   const look = async (file: FileHandle): Promise<string | null> => {
     const names = [...(await attributesOf(file)).keys()];
     if (user === 0) return null;
-    if ((await file.stat()).uid !== user)
+    if (fstatSync(file.fd).uid !== user)
       return 'the file belongs to another user, and only that user or root can replace it';
     // xattr(7). For the label of SELinux, its policy decides.
     const name = names.find((each) => each.startsWith('security.') && each !== 'security.selinux');
@@ -43,7 +43,7 @@ export async function whyRightsAreLost(path: string): Promise<string | null> {
 
 /** Changes only what differs. `path` names the file in messages. Rejects with `file-unreadable`. */
 export async function copyRights(from: FileHandle, to: FileHandle, path: string): Promise<void> {
-  const [{ uid, gid, mode }, own] = [await from.stat(), await to.stat()];
+  const [{ uid, gid, mode }, own] = [fstatSync(from.fd), fstatSync(to.fd)];
   if (own.uid !== uid || own.gid !== gid) {
     await to.chown(uid, gid).catch((cause: unknown) => {
       const message = `the result for ${path} cannot get the owner and group of the file (${uid}:${gid})`;
@@ -52,7 +52,7 @@ export async function copyRights(from: FileHandle, to: FileHandle, path: string)
   }
   await copyAttributes(from, to, path);
   // With an ACL, the bits of the group are its mask. Before the ACL is there, they would let the group in.
-  if (((await to.stat()).mode & 0o777) !== (mode & 0o777)) await to.chmod(mode & 0o777).catch(ignoreFixedMode);
+  if ((fstatSync(to.fd).mode & 0o777) !== (mode & 0o777)) await to.chmod(mode & 0o777).catch(ignoreFixedMode);
 }
 
 export const copyRightsAt = (from: string, to: string): Promise<void> =>

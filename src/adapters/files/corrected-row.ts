@@ -49,8 +49,9 @@ async function whyRecordIsMissed(path: string): Promise<string | null> {
 export async function whyListedOtherwise(
   path: string,
   { manifest, devices, key }: RowQuestion,
+  justRead?: ReencryptionState,
 ): Promise<string | null> {
-  const current = await stateOf(path);
+  const current = justRead ?? (await stateOf(path));
   const { state, record } = current;
   if (manifest === null) return null;
   if (record === null) return await whyRecordIsMissed(path);

@@ -167,8 +167,8 @@ const MAX_INSIDE_BYTES = oaepCapacity(3072, 'sha1');
 export async function dataKeyOutputs(run: KekRun, path: string, args: Arguments): Promise<Outputs> {
   const data = await readDataKey(run, path, args);
   const { mechanism, bytes } = data;
-  const result = readRecord(path)?.result;
   // A row of the new manifest has the chosen algorithm in the column `algorithm`.
+  const result = args.algorithm === mechanism ? undefined : readRecord(path)?.result;
   const isNewRow = result?.isChosen === true && result.algorithm !== mechanism && describes(args, result);
   const chosen = String(args['new-algorithm'] || (isNewRow ? result.algorithm : ''));
   const [, most = 0] = dataKeyAlgorithm(mechanism)?.lengths?.(bytes.length) ?? [];

@@ -96,7 +96,7 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
   if (state === 'none') return await judgeWithoutResult(path, row, record, devices);
   if (!hasNewKey && state === 'ready' && (await isResultKey(path, record, oldKey, devices)))
     return block('its result under this key is not in its place yet; cut over the earlier migration first');
-  const why = await whyUnreadable(path, devices, { sha256: row.sha256 });
+  const why = await whyUnreadable(path, devices, { sha256: row.sha256, current: { state, record } });
   if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
   const correction = await whyOutdated(path, asListed(row), { state, record }, devices);
   if (correction !== null)

@@ -2,8 +2,8 @@
  * Locks a file against other runs. They can have different state directories, so the lock lies beside the file. A run
  * deletes its lock when it has finished the file. After a crash, the next run deletes it.
  */
-import { constants } from 'node:fs';
-import { access, rm } from 'node:fs/promises';
+import { constants, rmSync } from 'node:fs';
+import { access } from 'node:fs/promises';
 import type { FileServices } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { withLock } from '../../storage/lock.ts';
@@ -34,7 +34,7 @@ export async function withFileLock<T>(path: string, run: Run, work: () => Promis
       try {
         return { value: await work() };
       } finally {
-        await rm(lock, { force: true });
+        rmSync(lock, { force: true });
       }
     };
     try {

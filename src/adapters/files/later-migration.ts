@@ -31,6 +31,9 @@ export async function finishedMigration(
   { locator }: KeyRef,
   devices: OpenDevices,
 ): Promise<ReencryptionRecord | null> {
+  const latest = readRecord(path);
+  // Most files are in their first migration, which their record alone shows.
+  if (latest === null || (latest.replaces === undefined && hasRecordedName(latest.original, locator))) return null;
   const current = await stateOf(path);
   const { state, record } = current;
   if (record === null || hasRecordedName(record.original, locator)) return null;

@@ -10,7 +10,7 @@
  * the next commit, the unusable file stays at `a`. later-migration.ts describes a further migration of `a`.
  */
 import { createHash } from 'node:crypto';
-import { type BigIntStats, createReadStream, readFileSync, statSync } from 'node:fs';
+import { type BigIntStats, createReadStream, lstatSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { FileMark, ReencryptionRecord, ReencryptionState } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -57,7 +57,7 @@ export const recordText = (record: ReencryptionRecord): string => `${JSON.string
 
 /** Replaces the record in one step. */
 export async function writeRecord(path: string, record: ReencryptionRecord, place = recordPath(path)): Promise<void> {
-  await rm(recordPartPath(path), { force: true });
+  await removeIfThere(recordPartPath(path));
   await writeWholeFile(place, recordText(record), { temporary: recordPartPath(path) });
 }
 
@@ -117,8 +117,13 @@ async function digestOfLarge(path: string, stats: BigIntStats): Promise<string |
 
 /** Deletes the leftovers of an interrupted call. The partial result goes last, because it marks unfinished work. */
 export async function removeParts(path: string): Promise<void> {
-  await rm(recordPartPath(path), { force: true });
-  await rm(partPath(path), { force: true });
+  await removeIfThere(recordPartPath(path));
+  await removeIfThere(partPath(path));
+}
+
+/** For a missing file, `rm` alone creates several errors, which is slow. */
+async function removeIfThere(path: string): Promise<void> {
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) await rm(path, { force: true });
 }
 
 /** Returns the record of the result that has taken the place of the file, or null if `path` is another file. */
@@ -147,8 +152,7 @@ export async function oldFilePath(path: string): Promise<string> {
   return (await recordInPlace(path)) !== null && (await statIfThere(original)) !== null ? original : path;
 }
 
-export async function stateOf(path: string): Promise<ReencryptionState> {
-  const record = readRecord(path);
+export async function stateOf(path: string, record = readRecord(path)): Promise<ReencryptionState> {
   if (record === null) return { state: 'none', record };
   const inPlace = await recordInPlace(path, record);
   // If CBC keeps the IV, a corrected IV gives the same bytes again. Only a commit brings that IV into the new manifest.

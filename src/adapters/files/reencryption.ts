@@ -3,7 +3,8 @@
  * content passes through the memory of keyferry's processes in pieces, and never reaches a disk in plaintext.
  */
 import { constants } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+import { type FileHandle, open, rename } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -11,10 +12,10 @@ import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats
 import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { publishFile } from '../../storage/write-file.ts';
 import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { extendedAttributes } from './extended-attributes.ts';
+import { syncFolder } from './folder-sync.ts';
 import { finishedMigration, setAside } from './later-migration.ts';
 import {
   fileStampOf,
@@ -180,7 +181,8 @@ export async function writeResult(
       };
       if (finished !== null) await setAside(path, finished);
       await writeRecord(path, record);
-      await publishFile(part, resultPath(path));
+      await rename(part, resultPath(path));
+      await syncFolder(dirname(path));
       return record;
     } catch (error) {
       await removeParts(path);

@@ -12,6 +12,7 @@ import {
   hasRecordedName,
   type KeyMark,
   type ReencryptionRecord,
+  type ReencryptionState,
 } from '../../device/built-in/file-record.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -35,6 +36,8 @@ interface ProofOptions {
   readonly sha256?: string;
   /** True: compares the content of both files again, although the fingerprint of the new key would be enough. */
   readonly isThorough?: boolean;
+  /** The state of the file, if the caller has just read it. */
+  readonly current?: ReencryptionState;
 }
 
 /** `method` is a fingerprint method, or another kind of evidence such as `gcm-tag`. */
@@ -60,9 +63,9 @@ export async function whyUnreadable(
 export async function proveResult(
   path: string,
   devices: OpenDevices,
-  { sha256 = '', isThorough = false }: ProofOptions = {},
+  { sha256 = '', isThorough = false, current }: ProofOptions = {},
 ): Promise<Proof> {
-  const { state, record } = await stateOf(path);
+  const { state, record } = current ?? (await stateOf(path));
   if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
   if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
   const result = encryptedFile(state === 'committed' ? path : resultPath(path), record.result, devices);

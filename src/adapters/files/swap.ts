@@ -4,8 +4,8 @@ import { dirname } from 'node:path';
 import type { FileMark } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { syncToDisk } from '../../storage/write-file.ts';
 import { copyRightsAt } from './access-rights.ts';
+import { syncFolder } from './folder-sync.ts';
 import { isFile } from './reencrypted-file.ts';
 
 export const failed = (message: string, hint?: string): KeyferryError =>
@@ -46,8 +46,8 @@ export async function swap({ path, old, oldPath, next, nextPath, unreadable, has
       if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP'].includes(error.code ?? '')) throw error;
       await rename(path, oldPath);
     });
-    await syncToDisk(dirname(path));
+    await syncFolder(dirname(path));
   }
   await rename(nextPath, path);
-  await syncToDisk(dirname(path));
+  await syncFolder(dirname(path));
 }

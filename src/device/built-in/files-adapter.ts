@@ -22,7 +22,7 @@ export interface FilesAdapter {
   formOf(file: DescribedFile, key?: Locator): Promise<FileForm>;
 
   readRecord(path: string): ReencryptionRecord | null;
-  stateOf(path: string): Promise<ReencryptionState>;
+  stateOf(path: string, justRead?: ReencryptionRecord): Promise<ReencryptionState>;
   isOriginalInPlace(path: string, record: ReencryptionRecord): Promise<boolean>;
   /** Returns the path of an old version under this key that has been written since its cut-over, or null. */
   changedOriginal(path: string, key: Locator): Promise<string | null>;
@@ -38,7 +38,7 @@ export interface FilesAdapter {
   isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
   /** Returns null unless the manifest now says something else about the file than when its result was made. */
-  whyListedOtherwise(path: string, question: RowQuestion): Promise<string | null>;
+  whyListedOtherwise(path: string, question: RowQuestion, justRead?: ReencryptionState): Promise<string | null>;
   verifyResult(devices: OpenDevices, path: string, manifest: string | null): Promise<FileVerification>;
 }
 

@@ -332,7 +332,8 @@ async function readingWithout(file: ListedFile, key: Locator, scene: FileScene):
   const devices = new Map([...readers, ...scene.devices]);
   const { path, manifest } = file;
   const adapter = requireFiles(ledger.files.adapter);
-  const { state, record } = await adapter.stateOf(path);
+  const current = await adapter.stateOf(path);
+  const { state, record } = current;
   const advice = adviceFor(file, key, { ledger, devices });
   if (record === null) return { reason: `it has not been re-encrypted; ${advice}` };
   if (await adapter.isResultKey(path, record, key, devices)) {
@@ -347,7 +348,7 @@ async function readingWithout(file: ListedFile, key: Locator, scene: FileScene):
   }
   // Another key has the name of the lost new key, and the unchanged result cannot need it.
   if (state !== 'none' && hasRecordedName(record.result, key)) return { cause: 'under-a-namesake' };
-  const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key });
+  const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key }, current);
   if (correction !== null) return { reason: correction };
   if (isFormerKey(record, key)) return await readingAfterLaterMigration(file, record, { ledger, devices });
   if (state === 'ready') {

@@ -40,11 +40,12 @@ function listedOn(serial: string, ledger: Ledger): Iterable<UnconvertedFile> {
 async function wasDecrypted({ path, manifest }: ListedFile, scene: FileScene): Promise<boolean> {
   const { files } = scene.ledger;
   const adapter = requireFiles(files.adapter);
-  const { state, record } = await adapter.stateOf(path);
+  const current = await adapter.stateOf(path);
+  const { state, record } = current;
   // People can delete a record after the cut-over.
   if (record === null) return files.placeOf(path) === 'in-place';
   const question = { manifest, devices: new Map([...(scene.readers ?? []), ...scene.devices]) };
-  if ((await adapter.whyListedOtherwise(path, question)) !== null) return false;
+  if ((await adapter.whyListedOtherwise(path, question, current)) !== null) return false;
   if (state !== 'none' || (await statIfThere(path)) === null) return true;
   return (await adapter.isOriginalInPlace(path, record)) || (await adapter.isRewrittenWithNewKey(path, question));
 }

@@ -105,7 +105,7 @@ async function findings(path: string, sha256: string, { devices }: FileServices)
       ? [block(`it has changed since it was re-encrypted; run ${playbookFor(record)} again`)]
       : [block(`its result is not complete; run ${playbookFor(record)} again`)];
   }
-  const why = await whyUnreadable(path, devices, { sha256 });
+  const why = await whyUnreadable(path, devices, { sha256, current: { state, record } });
   const undo = state === 'committed' ? 'roll back the run that put the result in place, and ' : '';
   const again = `${undo}run ${playbookFor(record)} again`;
   const remedy = isOpen(record, devices) ? again : `add this HSM to the devices file; if it is lost, ${again}`;
