@@ -97,7 +97,17 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
-  const item = { index, key, label, action, reason: action === 'move' ? null : onlyCopy(reason), notes, source };
+  // A field that is added later would need more memory than one that is only filled in.
+  const item = {
+    index,
+    key,
+    label,
+    action,
+    reason: action === 'move' ? null : onlyCopy(reason),
+    notes,
+    source,
+    effects: undefined,
+  };
   const { gate, trust, isTrustOpen, unused, refutes, isUnproven, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
   const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
