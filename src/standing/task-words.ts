@@ -96,7 +96,7 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   format: 'a statement about data that the copies cannot read',
   trust: 'statements that verifiers trust the new keys',
   'cut-over': 'the --cut-over of the applications',
-  'working-keys': 'a decision about keys that cannot be switched off',
+  'working-keys': 'consent to destroy keys that cannot be switched off',
   destruction: 'two approvers and a statement before the destruction',
 } satisfies Partial<Record<TaskKind, string>>;
 

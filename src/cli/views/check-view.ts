@@ -45,7 +45,7 @@ export async function showCheck(screen: Screen, checked: Checked, options: ViewO
   if (isOfMigration && !items && isShort(screen, options) && rows.length > FEW) {
     const notes = report.notes.filter((note) => !report.head.laterNotes?.includes(note));
     const sentence = `${report.sentence} --verbose lists them.`;
-    const special = rows.filter(({ finding }) => !IN_TASKS.includes(finding));
+    const special = rows.filter(({ finding, blocked }) => blocked !== undefined || !IN_TASKS.includes(finding));
     await showText(screen, { ...report, notes, sentence }, { rows: special, unusedRows, items });
   } else {
     await showText(screen, report, { rows, unusedRows, items });

@@ -25,6 +25,8 @@ export interface CheckRow {
   readonly statement?: string;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trustStatement?: string;
+  /** The reason for which the last plan has found no route for the key. */
+  readonly blocked?: string;
   readonly decision: Decision | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
@@ -195,12 +197,13 @@ function sentenceOf(
 }
 
 export function checkRow(object: ListedObject & { readonly result: CheckResult }): CheckRow {
-  const { finding, reason, statement, trustStatement, decision = null, isChanged } = object.result;
+  const { finding, reason, statement, trustStatement, blocked, decision = null, isChanged } = object.result;
   const verdict = {
     finding,
     reason,
     ...(statement !== undefined && { statement }),
     ...(trustStatement !== undefined && { trustStatement }),
+    ...(blocked !== undefined && { blocked }),
     decision,
     mayGo: isCleared(object.result),
     ...(isChanged && { changed: isChanged }),
