@@ -268,7 +268,7 @@ class Module implements SimulatedModule {
       if (unlistable.length === 0) return handles;
       return handles.filter((handle) => {
         const object = slot.resolve(handle, CKR.GENERAL_ERROR);
-        return has(object, CKA.TOKEN) || !unlistable.includes(object.class);
+        return has(object, FLAG.TOKEN) || !unlistable.includes(object.class);
       });
     });
   }
