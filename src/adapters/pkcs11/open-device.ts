@@ -11,6 +11,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import type { KeyType } from '../../keys/key-record.ts';
 import type { Secret } from '../../keys/secret.ts';
+import type { Abilities, ResolvedWrap } from './abilities.ts';
 import { Pkcs11Device } from './device.ts';
 import { loadJobs } from './load-jobs.ts';
 import { Connection } from './login/connection.ts';
@@ -36,9 +37,9 @@ import { refusesAesEncryption, unlistedCiphers } from './probes/cipher-probe.ts'
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { prepareProbePair } from './probes/probe-pair.ts';
 import { RestrictionMemory } from './probes/restriction-memory.ts';
-import { type ResolvedWrap, resolveWrapMechanisms } from './probes/wrap-probe.ts';
+import { resolveWrapMechanisms } from './probes/wrap-probe.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
-import { type Abilities, Token } from './token.ts';
+import { Token } from './token.ts';
 
 export interface OpenPkcs11Options {
   readonly name: string;

@@ -8,6 +8,7 @@ import { actionsOver } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.ts';
+import type { Abilities } from './abilities.ts';
 import { RenewedLogin } from './login/connection.ts';
 import type { Access } from './login/login-need.ts';
 import type { SessionPool } from './login/session-pool.ts';
@@ -31,11 +32,10 @@ import { KeyCache } from './objects/key-cache.ts';
 import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, readFacts } from './objects/key-facts.ts';
 import { ObjectIndex, type ObjectName, parseName, put } from './objects/object-index.ts';
 import { searchObjects } from './objects/search.ts';
-import type { SessionKeyWay } from './operations/session-keys.ts';
 import type { RestrictionMemory } from './probes/restriction-memory.ts';
-import type { ResolvedWrap } from './probes/wrap-probe.ts';
 import type { Pkcs11Profile } from './profile.ts';
 import { Answers } from './token-cache.ts';
+import type { TokenCalls } from './token-calls.ts';
 
 const NAMELESS = { type: 'other', id: '', label: '' } as const;
 
@@ -43,21 +43,6 @@ const NAMELESS = { type: 'other', id: '', label: '' } as const;
 function whole(facts: KeyFacts): KeyFacts {
   if (facts.unread !== undefined) throw new CryptokiError('C_GetAttributeValue', facts.unread.failure);
   return facts;
-}
-
-/** The results of the tests that run when the device is opened. open-device.ts writes them. */
-export interface Abilities {
-  wrap: ReadonlyMap<string, ResolvedWrap>;
-  unwrap: ReadonlyMap<string, ResolvedWrap>;
-  fallbacks: Readonly<Record<'wrap' | 'unwrap', ReadonlyMap<string, ResolvedWrap>>>;
-  /** Null if the device cannot create a session key with a known value. */
-  sessionKeyWay: SessionKeyWay | null;
-  /** True if the device computes digests of keys (C_DigestKey). */
-  canDigestKeys: boolean;
-  /** True if triple-DES keys decrypt here, but do not encrypt. False until probes/key-limits.ts has tested it. */
-  onlyDecryptsTripleDes: boolean;
-  /** True if AES-ECB decrypts here, but does not encrypt. Other methods then compare keys, where there is a choice. */
-  refusesAesEncryption: boolean;
 }
 
 export type TokenOptions = Pick<
@@ -80,7 +65,7 @@ export type TokenOptions = Pick<
   | 'abilities'
 >;
 
-export class Token {
+export class Token implements TokenCalls {
   readonly name: string;
   readonly module: Cryptoki;
   readonly info: TokenInfo;

@@ -14,6 +14,7 @@ import { inWords, type KeyAttributes, type KeyRef, keyAttributes, labelHex } fro
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';
 import { duplicatesOn } from '../objects/duplicates.ts';
@@ -29,7 +30,6 @@ import { lacksCurve, missingCurve, missingEc, ownEd25519 } from '../probes/curve
 import { fipsFindings, lengthFindings } from '../probes/key-limits.ts';
 import { lacksHmacType, typeFindings } from '../probes/type-probe.ts';
 import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
-import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 import {
   lostRestrictions,

@@ -7,10 +7,10 @@ import type { NamedCurve } from '../../../keys/key-record.ts';
 import { inWords } from '../../../keys/key-record.ts';
 import { payloadSize, sizeInWords } from '../../../keys/payload-size.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { UNTRUSTED, whyStaying } from '../objects/key-record.ts';
 import { curveVerdict, privateKeyVerdict, untestedKwp } from '../probes/private-key-probe.ts';
-import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 
 export interface Refusal {

@@ -7,12 +7,12 @@ import { inWords, type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional, required } from '../../../schema/shape.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { locate } from '../objects/locate.ts';
 import { mechanismOn } from '../operations/fallbacks.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import { paddingRefusal } from '../probes/secret-padding.ts';
-import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 import {
   privateKeyNote,

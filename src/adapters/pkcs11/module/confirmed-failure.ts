@@ -3,8 +3,8 @@
  * both with the same errors, and only the first says something about the object.
  */
 
-import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
+import type { TokenCalls } from '../token-calls.ts';
 import { boolAttribute, ulongAttribute } from './attribute-codec.ts';
 import { asKeyferryError, isUnexplained, mayPass } from './ckr-errors.ts';
 import { CKA, CKM, CKO } from './constants.ts';
@@ -21,7 +21,7 @@ type Work = 'attributes' | 'keys';
  * kind of work with another object. Otherwise such an error becomes `device-busy`. `work` may create session objects
  * only.
  */
-export async function confirmed<T>(token: Token, kind: Work, work: () => Promise<T>): Promise<T> {
+export async function confirmed<T>(token: TokenCalls, kind: Work, work: () => Promise<T>): Promise<T> {
   try {
     return await withRetry(work);
   } catch (error) {
@@ -36,13 +36,13 @@ export async function confirmed<T>(token: Token, kind: Work, work: () => Promise
 const TESTS = new Answers<boolean>(() => false);
 
 /** True if the device does this kind of work at the moment. */
-export function isAnswering(token: Token, kind: Work | 'searches'): Promise<boolean> {
+export function isAnswering(token: TokenCalls, kind: Work | 'searches'): Promise<boolean> {
   if (kind === 'searches') return TESTS.get(token, kind, () => canSearch(token));
   const start = kind === 'keys' && token.isProbing ? canEncrypt : canReadAny;
   return TESTS.get(token, kind, () => start(token));
 }
 
-async function canSearch({ pool, module }: Token): Promise<boolean> {
+async function canSearch({ pool, module }: TokenCalls): Promise<boolean> {
   const template = [ulongAttribute(CKA.CLASS, CKO.SECRET_KEY)];
   return (await attempt(() => pool.use((session) => module.findObjects(session, template, 1)))) !== null;
 }
@@ -51,7 +51,7 @@ async function canSearch({ pool, module }: Token): Promise<boolean> {
 const CONTROL_OBJECTS = 4;
 
 /** A client library may answer C_GetTokenInfo by itself, so only the attributes of an object count. */
-async function canReadAny(token: Token): Promise<boolean> {
+async function canReadAny(token: TokenCalls): Promise<boolean> {
   // SoftHSM can lose a key that is read while another process creates it. Until then, its CKA_TOKEN is false.
   const template = isSoftHsm(token.info) ? [boolAttribute(CKA.TOKEN, true)] : [];
   const handles = await token.pool.use((session) => token.module.findObjects(session, template, CONTROL_OBJECTS));
@@ -75,7 +75,7 @@ const CONTROL_KEY = [
 ];
 
 /** A refusal with a reason is an answer too. */
-async function canEncrypt(token: Token): Promise<boolean> {
+async function canEncrypt(token: TokenCalls): Promise<boolean> {
   const { module, pool } = token;
   try {
     const key = await withRetry(() =>

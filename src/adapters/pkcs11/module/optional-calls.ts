@@ -3,8 +3,9 @@
  * often final. So after a short retry, every failure counts as a refusal, and keyferry takes another way. A refusal
  * never shows that something is absent. The calls here must not create or change an object on the token.
  */
-import type { Token } from '../token.ts';
+
 import { scopedState } from '../token-cache.ts';
+import type { TokenCalls } from '../token-calls.ts';
 import { isRefusal, mayPass } from './ckr-errors.ts';
 import { CryptokiError, type Handle } from './cryptoki.ts';
 import { withRetry } from './retried-reads.ts';
@@ -68,7 +69,7 @@ export async function firstAnswer<T>(scope: object, purpose: string, ways: reado
 }
 
 /** If a session object cannot be destroyed, it is deleted when its session ends. */
-export async function discard(token: Token, ...objects: readonly Handle[]): Promise<void> {
+export async function discard(token: TokenCalls, ...objects: readonly Handle[]): Promise<void> {
   for (const object of objects) {
     try {
       await token.destroy(object);

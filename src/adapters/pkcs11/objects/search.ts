@@ -10,12 +10,12 @@ import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.t
 import { answerOrRefusal, attempt, discard } from '../module/optional-calls.ts';
 import { isSoftHsm } from '../module/softhsm-searches.ts';
 import { sessionObjectsOf } from '../probes/session-objects.ts';
-import type { Token } from '../token.ts';
 import { scopedState } from '../token-cache.ts';
+import type { TokenCalls } from '../token-calls.ts';
 
 type Template = readonly Attribute[];
 
-export const searchDirectly = (token: Token, template: Template, limit?: number): Promise<Handle[]> =>
+export const searchDirectly = (token: TokenCalls, template: Template, limit?: number): Promise<Handle[]> =>
   token.pool.use((session) => token.module.findObjects(session, template, limit));
 
 /** The attributes that a wider search keeps, in the order in which keyferry tries them. */
@@ -36,7 +36,7 @@ const onlyWith = (template: Template, types: readonly number[]): Template =>
   template.filter(({ type }) => types.includes(type));
 
 /** Rejects with the refusal of the template if no other search can answer. */
-export async function searchObjects(token: Token, template: Template): Promise<Handle[]> {
+export async function searchObjects(token: TokenCalls, template: Template): Promise<Handle[]> {
   const kind = [classIn(template), ...template.map(({ type }) => type)].join();
   const known = detoursOf(token.login).get(kind);
   if (known !== undefined) return await listAndCompare(token, template, known);
@@ -53,7 +53,7 @@ export async function searchObjects(token: Token, template: Template): Promise<H
   return await listAndCompare(token, template, detour);
 }
 
-async function findDetour(token: Token, template: Template): Promise<readonly number[] | undefined> {
+async function findDetour(token: TokenCalls, template: Template): Promise<readonly number[] | undefined> {
   for (const kept of WIDER_SEARCHES) {
     const wider = onlyWith(template, kept);
     // Without CKA_TOKEN, SoftHSM also lists unfinished objects, and it can lose such an object if it is read.
@@ -69,7 +69,7 @@ async function findDetour(token: Token, template: Template): Promise<readonly nu
  * True if a search without a class finds a session object of this class. CloudHSM, for example, shows certificates
  * only to a search for their class.
  */
-async function showsUnasked(token: Token, objectClass: number): Promise<boolean> {
+async function showsUnasked(token: TokenCalls, objectClass: number): Promise<boolean> {
   if (!token.isProbing) return false;
   const samples = (await attempt(() => sessionObjectsOf(token, objectClass))) ?? [];
   if (samples.length === 0) return false;
@@ -81,7 +81,7 @@ async function showsUnasked(token: Token, objectClass: number): Promise<boolean>
   }
 }
 
-async function listAndCompare(token: Token, template: Template, { kept, refusal }: Detour): Promise<Handle[]> {
+async function listAndCompare(token: TokenCalls, template: Template, { kept, refusal }: Detour): Promise<Handle[]> {
   const list = (): Promise<Handle[]> => searchDirectly(token, onlyWith(template, kept));
   let handles = await list();
   for (const { type, value } of template.filter((each) => !kept.includes(each.type))) {
@@ -108,7 +108,11 @@ interface Column {
 const columnsOf = scopedState(() => new Map<number, Column>());
 
 /** A search for each key must not read all keys each time, so the values are kept until keyferry changes a key. */
-async function valuesOf(token: Token, type: number, handles: readonly Handle[]): Promise<ReadonlyMap<Handle, string>> {
+async function valuesOf(
+  token: TokenCalls,
+  type: number,
+  handles: readonly Handle[],
+): Promise<ReadonlyMap<Handle, string>> {
   const earlier = columnsOf(token.login).get(type);
   const cacheVersion = token.cache.version;
   const isCurrent = earlier?.cacheVersion === cacheVersion && performance.now() - earlier.readAtMs < MAX_AGE_MS;

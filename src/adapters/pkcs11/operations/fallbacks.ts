@@ -5,12 +5,12 @@
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { FALLBACKS, mechanismNamed, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import type { Abilities, ResolvedWrap } from '../abilities.ts';
 import { isTemplateRefusal, isUnable, isUndecryptable } from '../module/ckr-errors.ts';
 import { CKM } from '../module/constants.ts';
 import type { Mechanism } from '../module/cryptoki.ts';
-import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import { mechanismOfRule } from '../profile.ts';
-import type { Abilities, Token } from '../token.ts';
+import type { Token } from '../token.ts';
 
 export type Verb = 'wrap' | 'unwrap';
 type Part = Pick<ResolvedWrap, 'mechanism' | 'valueLenOnUnwrap'>;

@@ -11,6 +11,7 @@ import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../../keys/key-record.ts';
 import { HIDDEN } from '../../../keys/restrictions.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import {
   adviceFor,
@@ -23,7 +24,6 @@ import {
 import { CKA, CKK, CKM, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { differences, differencesAfterSetting, makeWith, type Template } from '../objects/template.ts';
-import type { ResolvedWrap } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 import { inSomeWay } from './fallbacks.ts';
 

@@ -5,20 +5,16 @@
  */
 import { createCipheriv } from 'node:crypto';
 import { PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
+import type { ResolvedWrap, SessionKeyWay } from '../abilities.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { attempt, discard } from '../module/optional-calls.ts';
 import { wrapBlocks } from '../probes/key-wrap-format.ts';
-import { importProbeKey, openProbe, type ResolvedWrap } from '../probes/wrap-probe.ts';
+import { importProbeKey } from '../probes/session-objects.ts';
+import { openProbe } from '../probes/wrap-probe.ts';
 import type { Token } from '../token.ts';
 import { unwrap } from './unwrap.ts';
-
-/**
- * create: the device accepts the value in plaintext.
- * unwrap: the value has to be wrapped first.
- */
-export type SessionKeyWay = 'create' | 'unwrap';
 
 /**
  * IBM's EP11 token takes only sensitive keys (https://www.ibm.com/docs/en/linuxonibm/lxce/lxce_restrictions.html).

@@ -7,6 +7,7 @@
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
 import type { NamedCurve } from '../../../keys/key-record.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM } from '../module/constants.ts';
@@ -18,7 +19,8 @@ import { spkiAt } from '../objects/public-half.ts';
 import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import { importProbeKey, openProbe, type ResolvedWrap } from './wrap-probe.ts';
+import { importProbeKey } from './session-objects.ts';
+import { openProbe } from './wrap-probe.ts';
 
 /**
  * padded: the result is PKCS#8 with zero bytes at the end, up to a multiple of 8 (SoftHSM 2.6.1). Strict DER readers

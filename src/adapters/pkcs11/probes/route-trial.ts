@@ -23,6 +23,7 @@ import {
 } from '../../../keys/trial.ts';
 import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import { pairAttributes, pairAttributesFor, publicUsageFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';
 import { boolAttribute, KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
@@ -55,7 +56,6 @@ import { Answers } from '../token-cache.ts';
 import { doubtedTypes } from './generation-trial.ts';
 import { dropRefusedAttributes } from './optional-attributes.ts';
 import { lacksSessionKeys } from './session-objects.ts';
-import type { ResolvedWrap } from './wrap-probe.ts';
 import { whyReadOnly } from './write-protection.ts';
 
 const LABEL = labelHex(TRIAL_LABEL);

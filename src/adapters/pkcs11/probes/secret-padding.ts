@@ -4,6 +4,8 @@
  * this, because HMAC pads short keys with zero bytes itself. So the device wraps a temporary secret, once for each
  * mechanism, before it wraps the first secret that it might pad.
  */
+
+import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
@@ -14,7 +16,8 @@ import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { unwrapBlocks } from './key-wrap-format.ts';
-import { importProbeKey, KWP_IV, openProbe, type ResolvedWrap } from './wrap-probe.ts';
+import { importProbeKey } from './session-objects.ts';
+import { KWP_IV, openProbe } from './wrap-probe.ts';
 
 /**
  * Says why the receiver might get other bytes than the key has, or returns null if it gets the same. Throws

@@ -2,7 +2,7 @@
  * Creates the plainest session objects of each class. They show whether a refusal concerns one template, or whether
  * the device has no such session objects at all.
  */
-import { sign } from 'node:crypto';
+import { type KeyObject, sign } from 'node:crypto';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
 import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { ecFromSpki, parametersOf } from '../../../keys/curve.ts';
@@ -14,19 +14,39 @@ import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import type { Attribute, CryptokiError, Handle } from '../module/cryptoki.ts';
 import { attempt, discard } from '../module/optional-calls.ts';
 import { certificateTemplate } from '../objects/certificate-template.ts';
-import type { Token } from '../token.ts';
-import { importProbeKey } from './wrap-probe.ts';
+import type { TokenCalls } from '../token-calls.ts';
+import { probePair } from './probe-pair.ts';
 
 const LABEL = 'keyferry-probe';
 const IN_SESSION = boolAttribute(CKA.TOKEN, false);
 
-const create = async (token: Token, template: readonly Attribute[]): Promise<readonly Handle[]> => [
+const create = async (token: TokenCalls, template: readonly Attribute[]): Promise<readonly Handle[]> => [
   await token.pool.use((session) => token.module.C_CreateObject(session, template)),
 ];
 
+/** The template of a session object with an RSA public key that only wraps. */
+export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
+  const { n = '', e = '' } = publicKey.export({ format: 'jwk' });
+  return [
+    ...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }),
+    { type: CKA.MODULUS, value: new Uint8Array(Buffer.from(n, 'base64url')) },
+    { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array(Buffer.from(e, 'base64url')) },
+  ];
+}
+
+/**
+ * Creates the public key of the probe pair as a session object. The caller destroys it, and may lend its own session.
+ * Throws CryptokiError.
+ */
+export async function importProbeKey(token: TokenCalls, ownSession?: Handle): Promise<Handle> {
+  const template = wrappingKeyTemplate((await probePair()).publicKey);
+  const createIn = (session: Handle) => token.module.C_CreateObject(session, template);
+  return await (ownSession === undefined ? token.pool.use(createIn) : createIn(ownSession));
+}
+
 /** Returns the new session objects. The first one has the attributes. Empty: this device cannot generate such keys. */
 export async function temporaryKey(
-  token: Token,
+  token: TokenCalls,
   kind: Pick<KeyRecord, 'class' | 'type'>,
   more: readonly Attribute[],
 ): Promise<readonly Handle[]> {
@@ -59,7 +79,7 @@ export async function temporaryKey(
 }
 
 /** `objectClass` is a CKO_… number. Empty: keyferry cannot create such an object here. Throws CryptokiError. */
-export async function sessionObjectsOf(token: Token, objectClass: number): Promise<readonly Handle[]> {
+export async function sessionObjectsOf(token: TokenCalls, objectClass: number): Promise<readonly Handle[]> {
   switch (objectClass) {
     case CKO.SECRET_KEY:
       return await temporaryKey(token, { class: 'secret', type: 'aes' }, []);
@@ -95,7 +115,7 @@ function sampleCertificate(): Uint8Array {
 }
 
 /** Each class has keys of two types, because the device may refuse one type altogether. */
-function plainKeys(token: Token, keyClass: KeyClass): readonly (() => Promise<readonly Handle[]>)[] {
+function plainKeys(token: TokenCalls, keyClass: KeyClass): readonly (() => Promise<readonly Handle[]>)[] {
   if (keyClass === 'public') {
     const spki = newKeyPair({ namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'der' });
     const ecKey = [
@@ -109,7 +129,7 @@ function plainKeys(token: Token, keyClass: KeyClass): readonly (() => Promise<re
   return types.map((type) => () => temporaryKey(token, { class: keyClass, type }, []));
 }
 
-async function hasSessionKeys(token: Token, keyClass: KeyClass): Promise<boolean> {
+async function hasSessionKeys(token: TokenCalls, keyClass: KeyClass): Promise<boolean> {
   for (const createKey of plainKeys(token, keyClass)) {
     const handles = (await attempt(createKey)) ?? [];
     await discard(token, ...handles);
@@ -122,7 +142,11 @@ async function hasSessionKeys(token: Token, keyClass: KeyClass): Promise<boolean
  * True if a trial has failed with `refusal` only because the device has no session keys of this class. The same call
  * may then work for a token object. In all other cases, a failed trial promises nothing.
  */
-export async function lacksSessionKeys(token: Token, keyClass: KeyClass, refusal: CryptokiError): Promise<boolean> {
+export async function lacksSessionKeys(
+  token: TokenCalls,
+  keyClass: KeyClass,
+  refusal: CryptokiError,
+): Promise<boolean> {
   if (isNotLoggedIn(refusal) || (await hasSessionKeys(token, keyClass))) return false;
   if (hadNoEffect(refusal)) return true;
   // If everything fails without a reason, the cause may be an attribute that token objects have too.

@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import type { KeyRecord } from '../../../keys/key-record.ts';
 import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import { CKO_OF, ckkOf, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
@@ -15,7 +16,6 @@ import { createSessionKey } from '../operations/session-keys.ts';
 import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
-import type { ResolvedWrap } from './wrap-probe.ts';
 
 /** An EC key is on P-256. */
 export type TrialKind = Pick<KeyRecord, 'class' | 'type' | 'bits' | 'algorithm'>;

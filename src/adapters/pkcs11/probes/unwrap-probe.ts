@@ -13,6 +13,7 @@ import type { NamedCurve } from '../../../keys/key-record.ts';
 import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
 import { wrapUnderRsa } from '../../../keys/test-key.ts';
 import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
+import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKO } from '../module/constants.ts';
@@ -23,7 +24,6 @@ import { transportPair } from '../operations/transport-pair.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
-import type { ResolvedWrap } from './wrap-probe.ts';
 
 const REFUSALS = new Answers<string | null>();
 

@@ -7,36 +7,20 @@
  * the mechanisms that the playbook can use.
  */
 
-import { constants, createCipheriv, createDecipheriv, type KeyObject, privateDecrypt } from 'node:crypto';
+import { constants, createCipheriv, createDecipheriv, privateDecrypt } from 'node:crypto';
 import { allOf } from '../../../device/in-parallel.ts';
 import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
 import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
-import { boolAttribute, boolAttributes, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
+import type { Abilities, ResolvedWrap } from '../abilities.ts';
+import { boolAttribute, boolAttributes, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../module/cryptoki.ts';
 import { attempt, discard } from '../module/optional-calls.ts';
 import { mechanismOfRule, type WrapRule } from '../profile.ts';
-import type { Abilities, Token } from '../token.ts';
+import type { Token } from '../token.ts';
 import { type KeyWrapFormat, keyWrapFormat } from './key-wrap-format.ts';
 import { MODULUS_BYTES, probePair } from './probe-pair.ts';
-
-export interface ResolvedWrap {
-  readonly name: string;
-  readonly kind: WrapMechanism['kind'] | 'fallback';
-  readonly hash?: WrapMechanism['hash'];
-  /**
-   * Wraps or unwraps the key in one call. If `keyWrap` is set, this is the first of two calls: RSA for an
-   * ephemeral AES key.
-   */
-  readonly mechanism: Mechanism;
-  /** The second call, which wraps the payload under the ephemeral key. It is RFC 5649, except in a fallback. */
-  readonly keyWrap?: Mechanism;
-  readonly valueLenOnUnwrap: boolean;
-  /** True if a test has confirmed what the mechanism does. */
-  readonly isProven: boolean;
-  /** True if only throw-away keys are wrapped or unwrapped with it. */
-  readonly isForTest?: true;
-}
+import { importProbeKey } from './session-objects.ts';
 
 const MECHANISMS: readonly WrapMechanism[] = Object.values(WRAP_MECHANISMS);
 const NAMES = Object.keys(WRAP_MECHANISMS);
@@ -89,26 +73,6 @@ const inOrder = (resolved: ReadonlyMap<string, ResolvedWrap>): Map<string, Resol
 
 /** RFC 5649 §3. */
 export const KWP_IV = Buffer.from('a65959a6', 'hex');
-
-/** The template of a session object with an RSA public key that only wraps. */
-export function wrappingKeyTemplate(publicKey: KeyObject): readonly Attribute[] {
-  const { n = '', e = '' } = publicKey.export({ format: 'jwk' });
-  return [
-    ...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }),
-    { type: CKA.MODULUS, value: new Uint8Array(Buffer.from(n, 'base64url')) },
-    { type: CKA.PUBLIC_EXPONENT, value: new Uint8Array(Buffer.from(e, 'base64url')) },
-  ];
-}
-
-/**
- * Creates the public key of the probe pair as a session object. The caller destroys it, and may lend its own session.
- * Throws CryptokiError.
- */
-export async function importProbeKey(token: Token, ownSession?: Handle): Promise<Handle> {
-  const template = wrappingKeyTemplate((await probePair()).publicKey);
-  const createIn = (session: Handle) => token.module.C_CreateObject(session, template);
-  return await (ownSession === undefined ? token.pool.use(createIn) : createIn(ownSession));
-}
 
 /** `kind` is `rsa-oaep` or the RSA-AES key wrap. */
 export interface RsaFormat {

@@ -7,6 +7,7 @@ import { createCipheriv } from 'node:crypto';
 import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats/encrypted-data/data-key.ts';
 import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
 import { inWords } from '../../../../keys/key-record.ts';
+import type { ResolvedWrap } from '../../abilities.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
@@ -14,7 +15,6 @@ import { attempt, discard } from '../../module/optional-calls.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { createSessionKey } from '../../operations/session-keys.ts';
 import { hasFipsLimitsForPairs } from '../../probes/key-limits.ts';
-import type { ResolvedWrap } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';
 import { Answers } from '../../token-cache.ts';
 

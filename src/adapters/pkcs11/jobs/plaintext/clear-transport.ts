@@ -7,13 +7,14 @@
 import { constants, generateKeyPair, privateDecrypt, publicEncrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ClearKey } from '../../../../keys/clear-key.ts';
+import type { ResolvedWrap } from '../../abilities.ts';
 import { CKR } from '../../module/constants.ts';
 import { CryptokiError, type Handle } from '../../module/cryptoki.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import type { Template } from '../../objects/template.ts';
 import { forgetTransportPair, TRANSPORT_BITS, transportPair } from '../../operations/transport-pair.ts';
 import { unwrap } from '../../operations/unwrap.ts';
-import { type ResolvedWrap, wrappingKeyTemplate } from '../../probes/wrap-probe.ts';
+import { wrappingKeyTemplate } from '../../probes/session-objects.ts';
 import type { Token } from '../../token.ts';
 
 /**
