@@ -27,7 +27,9 @@ export function obstacleSentences(...plans: readonly (readonly Trial[])[]): read
       ? `Refused for ${kindsOf(same)}: ${obstacle}.`
       : `The plan has not tested the transfer of ${kindsOf(same)} keys: ${obstacle}.`,
   );
-  if (open.some(({ result, call }) => result === 'refused' && call !== undefined)) sentences.push(WAY_ON);
+  // An invalid handle is no matter of policy, and the reason of its trial has the way on.
+  const calls = open.filter(({ call, code }) => call !== undefined && !code?.endsWith('HANDLE_INVALID'));
+  if (calls.some(({ result }) => result === 'refused')) sentences.push(WAY_ON);
   const uncompared = kindsOf(plans.flat().filter(({ result, isUncompared }) => result === 'works' && isUncompared));
   if (uncompared === '') return sentences;
   return [
