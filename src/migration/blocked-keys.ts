@@ -5,8 +5,9 @@
 import { locatorName } from '../keys/key-record.ts';
 import { usagesToChoose } from '../plan-model/causes.ts';
 import type { Listing } from '../plan-model/key-list.ts';
+import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
-import { planStage, playbookOf } from './stage.ts';
+import { planStage } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 
 /** Maps the `locatorName` of each such key to the reason from the plan. */

@@ -9,7 +9,8 @@ import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { shownName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { type Migration, STAGES } from '../playbook/migration-file.ts';
+import type { Migration } from '../playbook/migration-file.ts';
+import { STAGES } from '../playbook/stages.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
 
 export function cloningNotes(migration: Migration, keys: readonly SurveyedKey[]): readonly string[] {
@@ -30,5 +31,5 @@ function replacingCommand({ from, to, keys }: Migration, stage: 'replace' | 'rep
   const list = keys === undefined ? '' : ` --keys ${quoted(relative('.', keys))}`;
   // The folder for the CSRs must exist, and `migrate` creates its own only for a stage.
   const folder = stage === 'replace-pairs' ? ' -i folder=./' : '';
-  return `keyferry run ${STAGES[stage]} --device source=${from} --device target=${to} -i prefix=${folder}${list}`;
+  return `keyferry run ${STAGES[stage].playbook} --device source=${from} --device target=${to} -i prefix=${folder}${list}`;
 }

@@ -17,9 +17,9 @@ import type { IsOfPair, Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { listedName, objectIn } from '../plan/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
-import { STAGES, type StageName } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';
+import { isReplacing, replacingStageOf, STAGE_NAMES, STAGES, type StageName } from '../playbook/stages.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
 import type { Task } from '../standing/tasks.ts';
 import { blockedKeys } from './blocked-keys.ts';
@@ -30,9 +30,10 @@ import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { lateCorrections } from './late-corrections.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
+import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { followedBy } from './result.ts';
-import { type Explained, givenInputs, planStage, playbookOf, type Stage } from './stage.ts';
+import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
 import { surveyDevice } from './survey/survey-device.ts';
 
@@ -151,15 +152,13 @@ const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' |
 const needsStage = (key: SurveyedKey): boolean =>
   key.route !== 'nothing' &&
   key.record.class !== 'public' &&
-  (!isReplaced(key) || key.to === undefined || REPLACING.some((stage) => STAGES[stage] === key.by));
-
-const REPLACING = ['replace', 'replace-pairs'] as const;
+  (!isReplaced(key) || key.to === undefined || replacingStageOf(key.by) !== undefined);
 
 /** Returns the name of the shipped playbook that moves or replaces the key, or undefined if none does. */
 function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey): string | undefined {
   const { record, route, by } = key;
   if (route === 'nothing' || record.class === 'public') return undefined;
-  if (REPLACING.some((stage) => STAGES[stage] === by)) return by;
+  if (replacingStageOf(by) !== undefined) return by;
   if (!record.exportable) {
     // A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old
     // key is then a question about data.
@@ -167,9 +166,9 @@ function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey):
     // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
     const isOpen = (route === 'decide' && use === true) || (isReplaced(key) && key.to === undefined);
     const stage = isOpen && isKind(to, 'key-generator') ? replacingStage(record) : undefined;
-    return stage && STAGES[stage];
+    return stage && STAGES[stage].playbook;
   }
-  if (migration.playbooks?.move !== undefined) return STAGES.move;
+  if (migration.playbooks?.move !== undefined) return STAGES.move.playbook;
   const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
   // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
   return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
@@ -179,13 +178,13 @@ function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey):
 function adoptingPlaybook({ record }: SurveyedKey, ledger: Ledger): string | undefined {
   const entry = ledger.find(record);
   const stage = entry !== undefined && ledger.awaitsAdoption(entry) ? replacingStage(record) : undefined;
-  return stage && STAGES[stage];
+  return stage && STAGES[stage].playbook;
 }
 
 function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
   const playbook = key.record.versionOf === undefined ? playbookFor(work, key) : undefined;
   if (playbook === undefined) return undefined;
-  return REPLACING.some((stage) => STAGES[stage] === playbook) ? 'successor' : 'copy';
+  return replacingStageOf(playbook) !== undefined ? 'successor' : 'copy';
 }
 
 /** Hands each group of the survey to its playbook. The escrow comes first, and then the moves by name. */
@@ -216,10 +215,13 @@ async function keyStages(
     const locators = moving.map(({ record }) => record.locator);
     if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));
   }
-  for (const usual of [...ROUTES.map(({ name }) => name).sort(), ...REPLACING.map((stage) => STAGES[stage])]) {
+  for (const usual of [
+    ...ROUTES.map(({ name }) => name).sort(),
+    ...STAGE_NAMES.filter(isReplacing).map((stage) => STAGES[stage].playbook),
+  ]) {
     const group = groups.get(usual);
     if (group === undefined) continue;
-    const name = REPLACING.find((stage) => STAGES[stage] === usual) ?? 'move';
+    const name = replacingStageOf(usual) ?? 'move';
     const records = group.map(({ record }) => record);
     const keyList = chosenKeys(
       records.map(({ locator }) => locator),

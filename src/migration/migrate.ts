@@ -9,7 +9,7 @@ import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isCleared } from '../ledger/gate/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
-import { isRetiring } from '../playbook/migration-file.ts';
+import { isRetiring } from '../playbook/stages.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { type Caller, withDevicePool } from '../session/caller.ts';
 import type { Follow } from '../session/runs/start-run.ts';

@@ -21,7 +21,8 @@ import {
   type SavedStage,
 } from '../plan-model/migration-plan.ts';
 import { type Plan, type PlanItem, summaryOf } from '../plan-model/model.ts';
-import { inputsOf, isConverting } from '../playbook/migration-file.ts';
+import { inputsOf } from '../playbook/migration-file.ts';
+import { isConverting } from '../playbook/stages.ts';
 import type { MigrationDocument, StageDocument } from '../report/documents.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import { packageVersion } from '../session/package-files.ts';

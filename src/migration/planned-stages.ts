@@ -4,7 +4,7 @@ import { AWAITS_RECIPIENT } from '../device/built-in/built-ins.ts';
 import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../plan/highlights.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
-import { isConverting, type StageName } from '../playbook/migration-file.ts';
+import { isConverting, STAGES } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
 import type { EarlierPlan } from '../session/runs/ready-run.ts';
 import type { FoundStages } from './find-stages.ts';
@@ -17,14 +17,6 @@ export interface GivenConsents {
   /** Says that the applications change to the new keys, so that re-encrypted files take the place of the old ones. */
   readonly cutOver: boolean;
 }
-
-/** The plans of these stages depend on the results of earlier ones. */
-const NEEDS: Readonly<Partial<Record<StageName, readonly StageName[]>>> = {
-  certificates: ['replace-pairs'],
-  data: ['move', 'replace', 'replace-pairs'],
-  deks: ['move', 'replace', 'replace-pairs'],
-  'cut-over': ['data', 'deks'],
-};
 
 export class PlannedStages {
   readonly #work: OpenMigration;
@@ -133,9 +125,9 @@ export class PlannedStages {
   #withLater(stage: Stage, document: StageDocument): StageDocument {
     // No file takes its place before all have their results.
     if (stage.name === 'cut-over' && this.documents.some(awaitsRecipient)) return { ...document, isLater: true };
-    const needs = [...(NEEDS[stage.name] ?? []), ...(awaitsRecipient(document) ? ['certificates'] : [])];
+    const needs = [...(STAGES[stage.name].needs ?? []), ...(awaitsRecipient(document) ? ['certificates'] : [])];
     const isWaiting = this.documents.some(
-      ({ stage: name, isLater, summary }) => needs.includes(name as StageName) && (isLater || summary.move > 0),
+      ({ stage: name, isLater, summary }) => needs.includes(name) && (isLater || summary.move > 0),
     );
     if (!isWaiting || (isConverted(stage, document.summary) && !awaitsRecipient(document))) return document;
     if (canReencryptFiles(this.#work.from, this.#work.to)) return { ...document, isLater: true };

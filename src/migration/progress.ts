@@ -10,9 +10,10 @@ import { listedName } from '../plan/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
-import type { PlanHead } from '../plan-model/model.ts';
-import { readMigration, refuseTrustInput, STAGES, type StageName } from '../playbook/migration-file.ts';
+import { migrationOf, type PlanHead, stageOf } from '../plan-model/model.ts';
+import { readMigration, refuseTrustInput } from '../playbook/migration-file.ts';
 import { routesBetween } from '../playbook/shipped.ts';
+import { STAGE_NAMES } from '../playbook/stages.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
 import { namedDevice } from '../session/devices/open-devices.ts';
@@ -25,7 +26,8 @@ import { keyListOf } from '../session/runs/ready-run.ts';
 import type { Follow } from '../session/runs/start-run.ts';
 import { isOver, readRunRecord } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
-import { givenInputs, type MigrationOptions, playbookOf, type Work } from './stage.ts';
+import { playbookOf } from './playbook-changes.ts';
+import { givenInputs, type MigrationOptions, type Work } from './stage.ts';
 
 export interface OpenMigration extends Work {
   readonly from: DeviceSettings;
@@ -56,7 +58,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   requireKnownChanges(givenInputs(work));
   // The migration reads this input itself, and no playbook declares it.
   const known = new Set<string>(['allow_changed']);
-  const stages = (Object.keys(STAGES) as StageName[]).filter((name) => name !== 'escrow' || migration.escrow);
+  const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
   for (const stage of given.length === 0 && migration.playbooks === undefined ? [] : stages)
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
       known.add(name);
@@ -141,7 +143,7 @@ export async function resumeOwnRuns(
       throw error;
     });
     if (record === null || isOver(record.state)) continue;
-    const [owner, stage = ''] = record.plan.migration?.split('/') ?? [];
+    const [owner, stage] = [migrationOf(record.plan), stageOf(record.plan)];
     const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
     if (isOwn && digest !== undefined && record.plan.migrationPlan?.digest !== digest) {
       const message = `Run ${run} (${record.plan.playbook}) is unfinished, and is not part of this plan, so the plan cannot start.`;

@@ -11,8 +11,8 @@ import { shownObject } from '../keys/other-object.ts';
 import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { NO_CERTIFICATE } from '../plan/stage-files.ts';
-import { STAGES } from '../playbook/migration-file.ts';
 import { keyFileName } from '../playbook/plain-label.ts';
+import { STAGES } from '../playbook/stages.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject, nameOfObject } from '../standing/open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
@@ -150,7 +150,7 @@ function lostRequests(
   }
   const first = lost[0]?.locator.label;
   if (first === undefined) return [];
-  const run = `keyferry run ${STAGES['replace-pairs']} --device source=${from} --device target=${to}`;
+  const run = `keyferry run ${STAGES['replace-pairs'].playbook} --device source=${from} --device target=${to}`;
   const folder = `-i ${quoted(`folder=${here(requests)}`)}`;
   // An empty prefix would select all key pairs.
   const command =

@@ -26,6 +26,7 @@ import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed, listedIn } from './listed-objects.ts';
 import type { Attendant } from './migrate.ts';
+import { retiringPlaybookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { ReadyKeys } from './ready-keys.ts';
 import {
@@ -41,15 +42,12 @@ import {
   givenInputs,
   type MigrationOptions,
   planStage,
-  playbookOf,
   readStage,
   runStage,
   type Stage,
   stageDocument,
-  withSteps,
 } from './stage.ts';
 import { statedKeys } from './statements.ts';
-import { forOldDevice, withStatement } from './without-switch-off.ts';
 
 export interface RetireOptions extends MigrationOptions {
   /** Absent: the first step that some key still needs. */
@@ -139,14 +137,8 @@ interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
 async function stageOf(work: OpenMigration, options: RetireOptions, next: NextStep): Promise<Stage> {
   const { step, onlyStates, ...steering } = next;
   const name = `retire-${step}` as const;
-  const general = await playbookOf(work, name);
-  const written = await forOldDevice(
-    work,
-    steering.input?.unused ? await withStatement(work, general, onlyStates) : general,
-  );
-  const playbook = options.skipWait
-    ? await withSteps(work, written, 'each', (each, at) => (written.each[at]?.spec.asksRuns ? null : each))
-    : written;
+  const statesUnused = Boolean(steering.input?.unused);
+  const playbook = await retiringPlaybookOf(work, name, { statesUnused, onlyStates, skipWait: options.skipWait });
   return { name, playbook, ...steering, listsKeys: options.items };
 }
 

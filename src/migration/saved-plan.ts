@@ -27,9 +27,10 @@ import { expectDigest } from '../session/runs/ready-run.ts';
 import { newTask, type Task } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
+import { requireKeepsKeys } from './playbook-changes.ts';
 import { UNLISTED } from './progress.ts';
 import { keysOfUsers, sharingStage } from './sharing.ts';
-import { type Explained, type MigrationOptions, requireKeepsKeys, type Stage, type Work } from './stage.ts';
+import type { Explained, MigrationOptions, Stage, Work } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 
 /** A list with thousands of changed rows has one cause, which the first rows show. */

@@ -4,7 +4,7 @@ import { isLostUse } from '../plan/highlights.ts';
 import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
-import { isConverting } from '../playbook/migration-file.ts';
+import { isConverting } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
 import { NAMED_OBJECTS } from '../standing/open-work.ts';
 import { newTask, type Task, type TaskObject } from '../standing/tasks.ts';

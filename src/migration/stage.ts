@@ -1,7 +1,6 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
 import { existsSync } from 'node:fs';
-import { KeyferryError } from '../errors/keyferry-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -9,20 +8,16 @@ import { differenceSentences } from '../plan/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/highlights.ts';
 import type { Pin } from '../plan/pinned-items.ts';
 import type { Limits } from '../plan/plan-items.ts';
-import { deletesSource } from '../plan/routes.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { itemName, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
-import { actionsOf } from '../playbook/actions.ts';
-import { inputsOf, isRetiring, type Migration, STAGES, type StageName } from '../playbook/migration-file.ts';
-import type { Json, Playbook } from '../playbook/model.ts';
-import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
+import { inputsOf, type Migration } from '../playbook/migration-file.ts';
+import type { Playbook } from '../playbook/model.ts';
+import type { StageName } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
-import { editedCopies, readPlaybook } from '../session/project/named-playbook.ts';
-import { adaptersNamed } from '../session/project/read-devices.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../session/runs/ready-run.ts';
 import { type Follow, start } from '../session/runs/start-run.ts';
@@ -78,89 +73,9 @@ interface Pinned {
   permission(): Promise<NonNullable<PlanHead['migrationPlan']> | Task>;
 }
 
-interface StagePlaybook extends Playbook {
+export interface StagePlaybook extends Playbook {
   /** The step that waits for signatures only because the migration asks for them. */
   readonly approvedStep?: string | undefined;
-}
-
-export type Fields = Readonly<Record<string, Json>>;
-
-/**
- * `usual` is the playbook of the package. An edited copy in the folder takes its place, because it may have approvals.
- */
-export async function playbookOf(work: Work, stage: StageName, usual: string = STAGES[stage]): Promise<StagePlaybook> {
-  const { migration, options } = work;
-  const written = await readPlaybook(
-    migration.playbooks?.[stage] ?? (await editedCopies(usual, options))[0] ?? usual,
-    options,
-  );
-  const playbook = stage === 'certificates' ? await withInheritance(work, written) : written;
-  const { prepare, each, afterEach } = playbook;
-  const onDevices = [...prepare, ...each, ...afterEach].filter(({ target }) => Object.hasOwn(playbook.devices, target));
-  if (!isRetiring(stage)) requireKeepsKeys(playbook);
-  const quorum = migration.approval?.quorum;
-  if (quorum === undefined || onDevices.every(({ spec }) => spec.effect === 'read')) return playbook;
-  // Approvals in `each` are requested before the canary, so the first step of the run is early enough.
-  const block = prepare.length > 0 ? 'prepare' : 'each';
-  if (prepare[0]?.when)
-    throw new KeyferryError(
-      'usage',
-      `The first step of ${playbook.name} has a condition, so it cannot wait for the approval.`,
-    );
-  const index =
-    block === 'prepare'
-      ? 0
-      : Math.max(
-          0,
-          each.findIndex(({ approval }) => approval !== null),
-        );
-  const approved = await withSteps(work, playbook, block, (step, at) => {
-    const own = (step.approval ?? {}) as Fields;
-    return at === index ? { ...step, approval: { ...own, quorum: Math.max(quorum, Number(own.quorum ?? 0)) } } : step;
-  });
-  const step = playbook[block][index];
-  return { ...approved, approvedStep: step?.approval === null ? step.id : undefined };
-}
-
-/** Gives each certificate the label and chain of the old one, also in a playbook of the operator. */
-function withInheritance(work: Work, playbook: Playbook): Promise<Playbook> {
-  return withSteps(work, playbook, 'each', (step, at) => {
-    const { spec, with: args } = playbook.each[at] ?? {};
-    const storesItem = spec?.role?.kind === 'certify' && args?.path?.kind === 'expression';
-    if (!storesItem || !Object.hasOwn(spec.input.fields, 'like')) return step;
-    return { ...step, with: { like: `\${{ item.like }}`, ...(step.with as Fields) } };
-  });
-}
-
-export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): void {
-  const isDeleting = over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
-  if (isDeleting || each.some(({ spec }) => spec.role?.kind === 'retire'))
-    throw new KeyferryError('usage', `The playbook ${name} switches off or destroys keys, which migrate never does.`);
-}
-
-/** Changes the steps in the playbook's document, which the plan pins and a resume reads again. Null removes a step. */
-export async function withSteps(
-  work: Work,
-  playbook: Playbook,
-  block: 'prepare' | 'each',
-  change: (step: Fields, index: number) => Fields | null,
-): Promise<Playbook> {
-  let index = -1;
-  const changed = (steps: Json | undefined): Json[] =>
-    (steps as readonly Fields[]).flatMap((entry) => {
-      if (entry.steps !== undefined) return [{ ...entry, steps: changed(entry.steps) }];
-      index += 1;
-      return change(entry, index) ?? [];
-    });
-  const document = playbook.document as Fields;
-  return await withDocument(work, playbook, { ...document, [block]: changed(document[block]) });
-}
-
-/** Returns the playbook with another document. The new document must name no further actions. */
-export async function withDocument({ options }: Work, playbook: Playbook, document: Fields): Promise<Playbook> {
-  const names = Object.values((document.devices ?? {}) as Readonly<Record<string, string>>);
-  const adapters = await adaptersNamed(names, options, actionsOf(playbook));
-  return { ...parsePlaybookDocument(document, adapters, playbook.files), file: playbook.file };
 }
 
 /** The inputs of the migration's file and of the command line, as text. */

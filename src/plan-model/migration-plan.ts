@@ -4,7 +4,7 @@
  */
 import { quotedPath } from '../encoding/shell-word.ts';
 import { type KeyRecord, keyKind } from '../keys/key-record.ts';
-import { isConverting, type StageName } from '../playbook/migration-file.ts';
+import { isConverting, type StageName } from '../playbook/stages.ts';
 import type { KeyRow, Listing } from './key-list.ts';
 import type { Plan, PlanDevice, PlanItem } from './model.ts';
 

@@ -298,7 +298,10 @@ export function mechanismSentences({ mechanisms = {}, trials = [] }: PlanHead): 
 }
 
 /** True for the stage `escrow` of a migration. No application uses its copies. */
-export const isEscrow = ({ migration }: Pick<PlanHead, 'migration'>): boolean => migration?.split('/')[1] === 'escrow';
+export const isEscrow = (plan: Pick<PlanHead, 'migration'>): boolean => stageOf(plan) === 'escrow';
+
+/** Returns the stage for which a migration has made the plan. It is empty for the plan of a single playbook. */
+export const stageOf = ({ migration }: Pick<PlanHead, 'migration'>): string => migration?.split('/')[1] ?? '';
 
 /** Returns the name of the migration whose command has made the plan. */
 export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string | undefined => migration?.split('/')[0];

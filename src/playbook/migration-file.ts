@@ -8,7 +8,6 @@ import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
 import { decodeText, readSource } from '../storage/text.ts';
 import { checkShape } from './check-shape.ts';
-import { SHIPPED, type ShippedName } from './shipped.ts';
 import {
   entryOf,
   expandPath,
@@ -19,35 +18,9 @@ import {
   summarise,
   textOf,
 } from './source-tree.ts';
+import { STAGES } from './stages.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
-
-/**
- * The stages in their order, each with the playbook that comes with keyferry. The survey chooses the one for `move`.
- */
-export const STAGES = {
-  escrow: 'to-hsm',
-  move: 'to-hsm',
-  replace: 'replace-keys',
-  'replace-pairs': 'replace-signing-keys',
-  objects: 'copy-objects',
-  certificates: 'store-certificates',
-  data: 'reencrypt-data',
-  deks: 'rewrap-data-keys',
-  'cut-over': 'commit-data',
-  share: 'share-keys',
-  'retire-1': 'retire-keys-1-stop-encrypting',
-  'retire-2': 'retire-keys-2-stop-decrypting',
-  'retire-3': 'retire-keys-3-destroy',
-} as const satisfies Record<string, ShippedName>;
-export type StageName = keyof typeof STAGES;
-
-/** True for the stages that write results beside the files of a manifest. */
-export const isConverting = (stage: string): boolean => stage === 'data' || stage === 'deks';
-
-/** Also true for an unknown stage in a stored run, because nothing shows that it keeps the keys. */
-export const isRetiring = (stage: string): boolean =>
-  !Object.hasOwn(STAGES, stage) || SHIPPED[STAGES[stage as StageName]].job === 'check or retire';
 
 export const MIGRATION = object({
   keyferry: required({ kind: 'enum', values: [1], description: 'the version of the file format' }),

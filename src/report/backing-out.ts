@@ -1,6 +1,6 @@
 /** Tells a change board how to back out of a migration. docs/2-move/run.md describes the same rules of a rollback. */
 import { type MigrationPlan, mayExpose, type SavedStage } from '../plan-model/migration-plan.ts';
-import { isConverting } from '../playbook/migration-file.ts';
+import { isConverting } from '../playbook/stages.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { bullets } from './page.ts';
 

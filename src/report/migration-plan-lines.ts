@@ -7,7 +7,7 @@ import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
 import { type MigrationPlan, objectType, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { verbsOf } from '../plan-model/work.ts';
-import { isConverting } from '../playbook/migration-file.ts';
+import { isConverting, isReplacing } from '../playbook/stages.ts';
 import { labelOf, withoutOwnName } from './page.ts';
 
 /** If stages differ about an object, the earliest of these counts. */
@@ -113,17 +113,15 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
           ...listed(source),
         });
       const line = lines.get(name);
-      if (line?.fate === 'work' && fate === 'work' && isReplacing(stage)) line.isReplaced = true;
+      if (line?.fate === 'work' && fate === 'work' && isReplacing(stage.name)) line.isReplaced = true;
     }
     for (const line of (stage.oldKeys ?? []).flatMap((name) => lines.get(name) ?? [])) line.what += `, ${one}`;
   }
   return [...lines.values()].sort((one, other) => collator.compare(one.label, other.label));
 }
 
-const isReplacing = ({ name }: SavedStage): boolean => name === 'replace' || name === 'replace-pairs';
-
 function whyOf(item: PlanItem, stage: SavedStage, from: string): string {
-  const usual = item.action === 'move' && isReplacing(stage) ? [`it cannot leave ${from}`] : [];
+  const usual = item.action === 'move' && isReplacing(stage.name) ? [`it cannot leave ${from}`] : [];
   return withoutOwnName([...usual, item.reason ?? item.notes].flat().join('; '), item);
 }
 

@@ -12,6 +12,7 @@ import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { manifestsIn } from '../ledger/ledger.ts';
 import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { migrationOf } from '../plan-model/model.ts';
 import { about, type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
@@ -163,7 +164,7 @@ export const closingOf = ({ name }: Opener): string => `run handover-4-close${in
 /** `migration` names the migration whose next command continues its own runs. */
 function unfinishedRun(record: RunRecord, migration: string | null | undefined): Concern {
   const { run, state, isOwned } = record;
-  const isStage = !record.isRollback && record.plan.migration?.startsWith(`${migration}/`) === true;
+  const isStage = !record.isRollback && migration !== undefined && migrationOf(record.plan) === migration;
   const command = isOwned ? `status ${run} --watch` : isStage ? null : `resume ${run}`;
   return {
     text: isOwned ? `Run ${run} is still at work.` : `Run ${run} is not finished (${state}).`,

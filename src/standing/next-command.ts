@@ -15,7 +15,8 @@ import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import { areNumbered, namedKey } from '../plan-model/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../plan-model/migration-plan.ts';
-import { isRetiring, STAGES } from '../playbook/migration-file.ts';
+import { migrationOf, stageOf } from '../plan-model/model.ts';
+import { isRetiring, STAGES } from '../playbook/stages.ts';
 import type { Concern, Turn } from './concern.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -122,10 +123,8 @@ function unfinishedRun({
   known,
   migration,
 }: Situation): { record: RunRecord; stage: string; wave: string | undefined } | undefined {
-  const record = known.records.find(({ isOver, plan }) => !isOver && plan.migration?.split('/')[0] === migration.name);
-  return (
-    record && { record, stage: record.plan.migration?.split('/')[1] ?? '', wave: known.wavesOfRuns?.get(record.run) }
-  );
+  const record = known.records.find(({ isOver, plan }) => !isOver && migrationOf(plan) === migration.name);
+  return record && { record, stage: stageOf(record.plan), wave: known.wavesOfRuns?.get(record.run) };
 }
 
 function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCommand | undefined {
@@ -285,14 +284,15 @@ function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null 
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   for (const step of [1, 2] as const) {
     const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
-    if (group !== undefined) return `run ${playbookFor(STAGES[`retire-${step}`], group.route, trustInput(group.keys))}`;
+    if (group !== undefined)
+      return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, trustInput(group.keys))}`;
   }
   const [unused] = groups;
   if (unused === undefined) return null;
   const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
   const elsewhere = statement ? inputOf('elsewhere', statement) : NOTHING_ELSE;
   // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
-  return `plan ${playbookFor(STAGES['retire-3'], unused.route, elsewhere)}${trustInput(unused.keys)}`;
+  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys)}`;
 }
 
 /** The input speaks for all keys of the command, so an earlier statement is repeated only if they all share it. */

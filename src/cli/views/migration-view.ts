@@ -8,7 +8,7 @@ import { amountOf, willExpose } from '../../migration/planned-stages.ts';
 import { lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
-import { isConverting } from '../../playbook/migration-file.ts';
+import { isConverting } from '../../playbook/stages.ts';
 import type { MigrationDocument, OpenTask, StageDocument } from '../../report/documents.ts';
 import { BRIEF } from '../../standing/task-words.ts';
 import { escapeControls } from '../terminal/display-width.ts';

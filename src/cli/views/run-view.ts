@@ -4,7 +4,7 @@ import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { missedCount } from '../../plan/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
-import { isEscrow } from '../../plan-model/model.ts';
+import { isEscrow, stageOf } from '../../plan-model/model.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
@@ -167,7 +167,7 @@ export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>,
   const { rolledBack = 0, replaced = 0 } = counts;
   const parts = rolledBack > 0 ? [`${count(rolledBack)} rolled back`] : [];
   if (replaced > 0)
-    parts.push(quantity(replaced, plan.migration?.endsWith('/replace-pairs') ? 'replaced key pair' : 'replaced key'));
+    parts.push(quantity(replaced, stageOf(plan) === 'replace-pairs' ? 'replaced key pair' : 'replaced key'));
   if (parts.length === 0 || counts.migrated > 0) parts.push(finishedText(counts.migrated, plan));
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);
   if (counts.failed > 0) parts.push(styles.red(`${count(counts.failed)} failed`));

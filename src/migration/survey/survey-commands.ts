@@ -4,8 +4,8 @@
  */
 import { quoted } from '../../encoding/shell-word.ts';
 import { labelBeginnings } from '../../plan/left-out-keys.ts';
-import { STAGES } from '../../playbook/migration-file.ts';
 import type { InputSpec, Playbook } from '../../playbook/model.ts';
+import { STAGES } from '../../playbook/stages.ts';
 import { editedCopies, readPlaybook } from '../../session/project/named-playbook.ts';
 import type { DevicesSource } from '../../session/project/read-devices.ts';
 import type { SurveyedKey, SurveyRoute } from './survey.ts';
@@ -40,7 +40,7 @@ export async function surveyCommands(
 ): Promise<readonly SurveyCommand[]> {
   const groups = new Map<string, Group>();
   for (const { record, route, by, to } of keys) {
-    const verb = by === STAGES.data ? 're-encrypt the data for' : PURPOSES[route];
+    const verb = by === STAGES.data.playbook ? 're-encrypt the data for' : PURPOSES[route];
     if (verb === undefined || by === undefined || to === undefined) continue;
     const name = JSON.stringify([verb, by, to]);
     const group = groups.get(name) ?? { verb, by, to, labels: [] };

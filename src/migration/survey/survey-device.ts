@@ -25,8 +25,8 @@ import { ownIdOf } from '../../plan/successor-ids.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { resolveInputs } from '../../playbook/inputs.ts';
-import { STAGES } from '../../playbook/migration-file.ts';
 import { routesBetween, type ShippedName } from '../../playbook/shipped.ts';
+import { STAGES } from '../../playbook/stages.ts';
 import type { Caller, SessionOptions } from '../../session/caller.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../session/devices/open-devices.ts';
 import { packagedPlaybook, packageVersion } from '../../session/package-files.ts';
@@ -263,7 +263,7 @@ async function successorsOn(
     return refusal === undefined ? { state: 'possible', by } : { state: 'impossible', reason: refusal.reason };
   };
   for (const [action, stage] of GENERATIONS) {
-    const by = STAGES[stage];
+    const by = STAGES[stage].playbook;
     const staying = keys.filter(
       (key) =>
         replacingStage(key) === stage &&

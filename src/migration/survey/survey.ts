@@ -10,8 +10,8 @@ import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../..
 import { isOfRefusedType } from '../../keys/refused-types.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
-import { STAGES } from '../../playbook/migration-file.ts';
 import type { ShippedName } from '../../playbook/shipped.ts';
+import { STAGES } from '../../playbook/stages.ts';
 import type { PlannedRoutes } from './planned-routes.ts';
 
 /** All routes. Routes that cause work for people come first, because reports list them in this order. */
@@ -236,7 +236,7 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
       const isDone = entry?.arrival !== undefined && ledger?.openDataOf(entry) === null;
       if (isDone || !canReadData(record.class, usesIn(record.attributes)))
         return { route: 'nothing', reason, to: name };
-      return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data };
+      return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data.playbook };
     }
     if (successor?.state === 'certified-elsewhere') {
       const next = 'no playbook can store its certificate there, so give the certificate to your applications by hand';

@@ -2,12 +2,13 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Migration, STAGES } from '../../playbook/migration-file.ts';
+import type { Migration } from '../../playbook/migration-file.ts';
 import { fieldOf, itemsOf, numberOf, type SourceNode, textOf } from '../../playbook/source-tree.ts';
+import { STAGES } from '../../playbook/stages.ts';
 import { packagedPlaybook } from '../package-files.ts';
 import { treeOf } from './read-devices.ts';
 
-const NAME = STAGES['retire-3'];
+const NAME = STAGES['retire-3'].playbook;
 const INPUT = /^\$\{\{\s*inputs\.after_days\s*\}\}$/;
 
 /**

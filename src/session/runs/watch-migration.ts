@@ -1,11 +1,8 @@
 /** Lets a run that copies or replaces keys see the edits of its migration. Runs of `retire` ask the gate instead. */
 import type { CurrentMigration } from '../../ledger/current-migration.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
-import type { StageName } from '../../playbook/migration-file.ts';
+import { migrationOf, type PlanHead, stageOf } from '../../plan-model/model.ts';
+import { bringsObjects } from '../../playbook/stages.ts';
 import { type GivenMigration, readMigrations } from '../project/read-migration.ts';
-
-/** The stages whose items are objects of the old device. */
-const WATCHED: readonly string[] = ['escrow', 'move', 'replace', 'replace-pairs', 'objects'] satisfies StageName[];
 
 /** Returns `currentMigration` of RunOptions. A worker without the file of the migration follows the plan. */
 export async function watchMigration(
@@ -13,8 +10,8 @@ export async function watchMigration(
   options: GivenMigration & { readonly home: string },
   isWorker = false,
 ): Promise<(() => Promise<CurrentMigration | undefined>) | undefined> {
-  const [migration, stage = ''] = plan.migration?.split('/') ?? [];
-  if (!WATCHED.includes(stage)) return undefined;
+  const migration = migrationOf(plan);
+  if (!bringsObjects(stageOf(plan))) return undefined;
   let found = await readMigrations(options.home, options);
   let reading: Promise<void> | undefined;
   const readAgain = async (): Promise<void> => {

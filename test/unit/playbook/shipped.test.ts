@@ -1,7 +1,7 @@
 /** Holds the table of the shipped playbooks against the files in playbooks/. */
 import { expect, test } from 'vitest';
-import { isRetiring, STAGES } from '../../../src/playbook/migration-file.ts';
 import { ROUTES, SHIPPED } from '../../../src/playbook/shipped.ts';
+import { isRetiring, STAGES } from '../../../src/playbook/stages.ts';
 import { packagedPlaybooks } from '../../../src/session/package-files.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { readStarter } from '../../../src/session/project/starter.ts';
@@ -24,7 +24,7 @@ test('the general routes come first, and the routes through files last, because 
 });
 
 test('the usual playbook for a move, and every playbook that init offers, has a route', async () => {
-  expect(ROUTES.map(({ name }) => name)).toContain(STAGES.move);
+  expect(ROUTES.map(({ name }) => name)).toContain(STAGES.move.playbook);
   const routes = ROUTES.map(({ name, from, to }) => [`${name}.yaml`, from, to]);
   for (const { playbook, from, to } of (await readStarter()).routes)
     expect(routes).toContainEqual([playbook, from, to]);
