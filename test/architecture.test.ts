@@ -75,6 +75,14 @@ describe('the architecture', () => {
     expect(others.filter(([, text]) => hasCause.test(text)).map(([path]) => path)).toEqual([]);
   });
 
+  test.each([
+    ['creates tasks', /\b(newTask|taskAbout)\(/, 'src/standing/'],
+    ['takes the name of a stage out of a plan', /migration\?\.(split|startsWith|endsWith)/, 'src/plan-model/model.ts'],
+  ])('one place %s', (_job, pattern, place) => {
+    const others = [...files].filter(([path, text]) => !path.startsWith(place) && pattern.test(text));
+    expect(others.map(([path]) => path)).toEqual([]);
+  });
+
   test('no import cycles', () => {
     expect(findCycles(files).map((cycle) => cycle.join(' -> '))).toEqual([]);
   });

@@ -4,19 +4,16 @@
  */
 
 import { type BoundDevice, isKind } from '../device/adapter.ts';
-import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
-import { quantity } from '../encoding/quantities.ts';
-import { type KeyRecord, shownName, usesIn } from '../keys/key-record.ts';
+import { shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { isRsaCipher } from '../ledger/gate/needs/unlisted-data.ts';
 import { RSA_PADDINGS } from '../ledger/gate/samples.ts';
 import { namedKey } from '../plan-model/key-list.ts';
+import { futureTasks } from '../standing/command-tasks.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { ONLY_HERE, type OpenObject, recordedObjects } from '../standing/open-objects.ts';
-import { openWorkOf } from '../standing/open-work.ts';
 import { placesIn } from '../standing/places.ts';
-import { newTask, TASK_KINDS, type Task } from '../standing/tasks.ts';
-import { taskAbout } from '../standing/working-keys.ts';
+import type { Task } from '../standing/tasks.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 import { type DeviceSurvey, workingKeysOf } from './survey/survey-device.ts';
 
@@ -24,21 +21,8 @@ import { type DeviceSurvey, workingKeysOf } from './survey/survey-device.ts';
 type Fate = (key: SurveyedKey) => 'copy' | 'successor' | undefined;
 
 export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Context): readonly Task[] {
-  const { from, choices } = context.migration;
-  const { tasks } = openWorkOf(objectsOf(survey, fateOf, context), context);
-  // The plan itself says what keyferry will do.
-  const foreseen = tasks.filter(({ kind }) => TASK_KINDS[kind].who !== 'keyferry');
-  if (choices.quorum > 0) {
-    const remark = `Each run needs the signatures of ${quantity(choices.quorum, 'approver')}, unless they have signed a plan file of the migration.`;
-    foreseen.push(newTask('signatures', { isDue: false, remarks: [remark] }));
-  }
   const hasKeys = survey.keys.some(({ record }) => record.class !== 'public');
-  const isRetired = choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from);
-  const isChosen = (key: KeyRecord): boolean =>
-    choices.whyLeft(namedKey(key)) === null && choices.waveOf(namedKey(key)) !== undefined;
-  foreseen.push(...taskAbout('working-keys', workingKeysOf(survey).filter(isChosen), { isDue: false }));
-  if (hasKeys && isRetired) foreseen.push(newTask('destruction', { isDue: false }));
-  return foreseen;
+  return futureTasks(objectsOf(survey, fateOf, context), { hasKeys, workingKeys: workingKeysOf(survey) }, context);
 }
 
 function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: Context): Iterable<OpenObject> {

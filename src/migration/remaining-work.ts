@@ -7,17 +7,17 @@ import { canCopyObjects } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName, shownName } from '../keys/key-record.ts';
-import { shownObject } from '../keys/other-object.ts';
 import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { NO_CERTIFICATE } from '../plan/stage-files.ts';
 import { keyFileName } from '../playbook/plain-label.ts';
 import { STAGES } from '../playbook/stages.ts';
+import { unlistedTasks } from '../standing/command-tasks.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject, nameOfObject } from '../standing/open-objects.ts';
-import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
+import { openWorkOf } from '../standing/open-work.ts';
 import { here } from '../standing/task-words.ts';
-import { mergeTasks, newTask, type Task, type TaskKind } from '../standing/tasks.ts';
+import { mergeTasks, type Task, type TaskKind } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import type { FoundStages } from './find-stages.ts';
 import { isListed } from './listed-objects.ts';
@@ -79,17 +79,12 @@ export class RemainingWork {
   }
 
   /** The migration does not wait for such objects, because a list may cover only a part of the device. */
-  #unlisted({ migration: { choices } }: Context): readonly Task[] {
+  #unlisted({ ledger, migration: { choices } }: Context): readonly Task[] {
     const { list, options } = this.#work;
     // A wave has only some rows of the list.
     const isWhole = options.wave === undefined;
     const unlisted = this.#others.filter((object) => isWhole || choices.whyUnlisted(nameOfObject(object)) !== null);
-    if (list === undefined || unlisted.length === 0) return [];
-    const objects = unlisted.slice(0, NAMED_OBJECTS).map((object) => {
-      const name = nameOfObject(object);
-      return { name, label: 'key' in object ? shownName(object.key) : shownObject(object.other), hasArrived: false };
-    });
-    return [newTask('unlisted', { count: unlisted.length, objects })];
+    return list === undefined ? [] : unlistedTasks(unlisted.map((object) => checkedObject(object, ledger)));
   }
 }
 

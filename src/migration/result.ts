@@ -7,6 +7,7 @@ import { summaryJson } from '../report/json.ts';
 import { openWorkJson, waitsOf } from '../report/open-work-json.ts';
 import { knownRuns } from '../session/project/read-ledger.ts';
 import { currentOf } from '../session/project/read-migration.ts';
+import { signaturesTask } from '../standing/command-tasks.ts';
 import { type FollowedMigration, findMigration, follow } from '../standing/followed-migration.ts';
 import type { Progress } from '../standing/next-command.ts';
 import type { Context } from '../standing/object-needs.ts';
@@ -14,7 +15,7 @@ import { withRemedies } from '../standing/remedies.ts';
 import { isOver } from '../standing/run-record.ts';
 import { nextArguments, type Standing, standingOf } from '../standing/standing.ts';
 import { wordsOf } from '../standing/task-words.ts';
-import { mergeTasks, newTask, type Task } from '../standing/tasks.ts';
+import { mergeTasks, type Task } from '../standing/tasks.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import type { OpenMigration } from './progress.ts';
 
@@ -110,7 +111,7 @@ const isSigning = (run: RunResult): boolean => run.error?.code === 'approval-wai
 function missingSignatures(parts: Parts): readonly Task[] {
   const run = stoppedRun(parts);
   if (run === undefined || !isSigning(run)) return [];
-  return [newTask('signatures', { remarks: [`Run ${run.run} waits for signatures. ${run.error?.hint}`] })];
+  return [signaturesTask(`Run ${run.run} waits for signatures. ${run.error?.hint}`)];
 }
 
 /** The document of a plan that waits for its confirmation. */

@@ -1,5 +1,4 @@
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
-import { keys as counted } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
@@ -13,14 +12,13 @@ import { waitsOf } from '../report/open-work-json.ts';
 import type { Caller } from '../session/caller.ts';
 import { withDevicePool } from '../session/caller.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
+import { notRetiredTasks, tooEarlyTasks } from '../standing/command-tasks.ts';
 import type { Progress } from '../standing/next-command.ts';
-import type { Context } from '../standing/object-needs.ts';
 import { checkedObject } from '../standing/open-objects.ts';
-import { NAMED_OBJECTS, openWorkOf } from '../standing/open-work.ts';
 import { endOfWaitingTime, type RetirementStep } from '../standing/retirement.ts';
 import { isOver } from '../standing/run-record.ts';
-import { newTask, type Task, type TaskKind, type TaskObject } from '../standing/tasks.ts';
-import { taskAbout, workingKeyTasks } from '../standing/working-keys.ts';
+import type { Task } from '../standing/tasks.ts';
+import { lastStatementTasks, workingKeyTasks } from '../standing/working-keys.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
@@ -87,7 +85,7 @@ async function retireInPool(caller: Caller, options: RetireOptions, { follow, co
     await confirm?.(planToConfirm(work, { ...parts, runs, stages: [plan] }, waitingFor));
   const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
   const { plan, result } = await runStage(work, stage, consent, since && { ...(await readStage(work, stage)), since });
-  const open = [...tasks, ...skippedKeys(plan, next.step)];
+  const open = [...tasks, ...tooEarlyTasks(next.step, plan.summary.skip, plan.skipped[0])];
   if (result === null) return ending({ ...parts, stages: [plan] }, open);
   runs.push(result);
   // The counts and the check are from before the run, so the result leaves them out.
@@ -150,15 +148,6 @@ function afterPlan({ summary, blocks }: StageDocument, step: RetirementStep, opt
   return isChosen && canRun ? { shownStep: { step, wave, skipWait } } : {};
 }
 
-function skippedKeys({ skipped: [usual], summary }: StageDocument, step: RetirementStep): readonly Task[] {
-  if (usual === undefined) return [];
-  const remarks = [
-    `Step ${step} is not possible yet for ${counted(summary.skip, 'key')}.`,
-    `For example, ${usual.examples[0]}: ${usual.reason}.`,
-  ];
-  return [newTask('too-early', { count: summary.skip, remarks })];
-}
-
 interface FoundStep {
   readonly parts: Parts;
   /** The tasks for the keys that `retire` leaves alone. */
@@ -204,9 +193,10 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   // Step 2 itself settles the tasks of the keys that it takes.
   const settled = new Set(step === 2 ? due : []);
   const working = workingKeyTasks(keys.entriesOf(ready.filter((key) => !settled.has(key))), migration, step);
+  const open = needed.map((object) => checkedObject(object, ledger));
   const tasks = remedied(
     work,
-    [...tasksOfNeeded(needed, { ledger, migration }), ...working, ...taskAbout('last-statement', unstated)],
+    [...notRetiredTasks(open, { ledger, migration }), ...working, ...lastStatementTasks(unstated)],
     migration,
   );
   const locators = taken.map(({ locator }) => locator);
@@ -236,21 +226,3 @@ async function ownKeys(
     result.decision !== undefined || Boolean(leave?.find(key.locator));
   return { own: all.filter((each) => isListed(each, listed) && !isLeft(each)), listed };
 }
-
-/** `retire` itself waits for these tasks, because no run of `migrate` can settle them. */
-const OWN_WAITS: readonly TaskKind[] = ['way-back', 'uses', 'changed-certificates', 'trust'];
-
-function tasksOfNeeded(needed: readonly CheckedKey[], context: Context): readonly Task[] {
-  if (needed.length === 0) return [];
-  const objects = needed.map((object) => checkedObject(object, context.ledger));
-  const { tasks } = openWorkOf(objects, context);
-  const untried = objects.find(({ objection }) => objection?.finding === 'untried-data');
-  const notRetired = newTask('not-retired', {
-    remarks: untried === undefined ? [] : [`The check says about ${untried.label}: ${untried.objection?.reason}.`],
-    count: objects.length,
-    objects: objects.slice(0, NAMED_OBJECTS).map(taskObject),
-  });
-  return [notRetired, ...tasks.filter(({ kind, isDue }) => isDue && OWN_WAITS.includes(kind))];
-}
-
-const taskObject = ({ name, label, hasArrived }: TaskObject): TaskObject => ({ name, label, hasArrived });

@@ -24,7 +24,8 @@ import { releaseField } from '../plan-model/release-field.ts';
 import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
 import { expectDigest } from '../session/runs/ready-run.ts';
-import { newTask, type Task } from '../standing/tasks.ts';
+import { signaturesTask } from '../standing/command-tasks.ts';
+import type { Task } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { requireKeepsKeys } from './playbook-changes.ts';
@@ -232,7 +233,7 @@ export class SavedPlan {
 
   #signaturesTask(why: string): Task {
     const way = `To write the files to sign, run: keyferry approval-request ${quotedPath(this.#path)}`;
-    return newTask('signatures', { remarks: [why, way] });
+    return signaturesTask(why, way);
   }
 }
 

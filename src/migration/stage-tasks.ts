@@ -6,16 +6,14 @@ import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
-import { NAMED_OBJECTS } from '../standing/open-work.ts';
-import { newTask, type Task, type TaskObject } from '../standing/tasks.ts';
+import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../standing/command-tasks.ts';
+import type { Task } from '../standing/tasks.ts';
 import { amountOf, awaitsRecipient, type GivenConsents, willExpose } from './planned-stages.ts';
 import type { Stage } from './stage.ts';
 
-type Input = 'subject' | 'usage';
-
 export class StageTasks {
   /** The keys that are blocked until the migration has an input, by `locatorName`. */
-  readonly #blocked = new Map<string, { readonly input: Input; readonly object: TaskObject }>();
+  readonly #blocked = new Map<string, BlockedKey>();
   readonly #usages = new Set<string>();
   readonly #allowedLosses: readonly string[];
   readonly #lost = new Set<string>();
@@ -48,23 +46,17 @@ export class StageTasks {
   }
 
   /** Returns the input for which the key with this `locatorName` is blocked. */
-  inputFor(name: string): Input | undefined {
+  inputFor(name: string): BlockedKey['input'] | undefined {
     return this.#blocked.get(name)?.input;
   }
 
   get inputs(): readonly Task[] {
-    return (['subject', 'usage'] as const).flatMap((kind) => {
-      const objects = [...this.#blocked.values()].filter(({ input }) => input === kind).map(({ object }) => object);
-      if (objects.length === 0) return [];
-      const values = kind === 'usage' ? [...this.#usages] : [];
-      return newTask(kind, { count: objects.length, objects: objects.slice(0, NAMED_OBJECTS), values });
-    });
+    return inputTasks([...this.#blocked.values()], [...this.#usages]);
   }
 
   /** After the runs, the check names the uses that are really lost. */
   get futureLosses(): readonly Task[] {
-    if (this.#lost.size === 0) return [];
-    return [newTask('uses', { isDue: false, count: this.#weakened, values: [...this.#lost] })];
+    return lossTasks(this.#weakened, [...this.#lost]);
   }
 }
 
@@ -85,20 +77,7 @@ export function optionTasks(stages: readonly StageDocument[], given: GivenConsen
   const committing = stages.filter(
     (each) => each.stage === 'cut-over' && !given.cutOver && isOpen(each) && (each.summary.move > 0 || isConverted),
   );
-  const tasks: Task[] = [];
-  if (exposing.length > 0) tasks.push(newTask('plaintext', amountsOf(exposing)));
-  if (committing.length > 0)
-    tasks.push(
-      newTask('file-cut-over', {
-        ...amountsOf(committing),
-        isDue: exposing.length === 0 && !stages.some(awaitsRecipient),
-      }),
-    );
-  return tasks;
-}
-
-function amountsOf(stages: readonly StageDocument[]): Pick<Task, 'count' | 'amounts'> {
-  const amounts: Record<string, number> = {};
-  for (const stage of stages) amounts[stage.noun] = (amounts[stage.noun] ?? 0) + amountOf(stage);
-  return { count: stages.reduce((sum, stage) => sum + amountOf(stage), 0), amounts };
+  const amountsOf = (all: readonly StageDocument[]) =>
+    all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
+  return consentTasks(amountsOf(exposing), amountsOf(committing), stages.some(awaitsRecipient));
 }

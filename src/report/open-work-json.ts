@@ -4,7 +4,7 @@ import type { FollowedMigration } from '../standing/followed-migration.ts';
 import { NAMED_OBJECTS } from '../standing/open-work.ts';
 import { blockOf } from '../standing/remedies.ts';
 import { BRIEF, wordsOf } from '../standing/task-words.ts';
-import { TASK_KINDS, type Task, type TaskKind } from '../standing/tasks.ts';
+import { TASK_KINDS, type Task } from '../standing/tasks.ts';
 import type { MigrationDocument, OpenWorkDocument, Wait } from './documents.ts';
 
 export function openWorkJson(tasks: readonly Task[], migration: FollowedMigration): OpenWorkDocument {
@@ -22,45 +22,10 @@ export function openWorkJson(tasks: readonly Task[], migration: FollowedMigratio
   return { openWork, edit: blockOf(tasks, migration) };
 }
 
-/** The released names in `waitingFor`. Null: no command waits for such a task. */
-const WAITS: Readonly<Record<TaskKind, Wait['what'] | null>> = {
-  'way-back': 'uses',
-  'escrow-device': 'decision',
-  subject: 'decision',
-  usage: 'decision',
-  uses: 'uses',
-  signatures: 'signatures',
-  rollover: 'decision',
-  move: null,
-  plaintext: 'plaintext',
-  escrow: 'escrow',
-  'new-versions': 'decision',
-  'unlisted-versions': 'decision',
-  simulated: 'decision',
-  decision: 'decision',
-  certificates: 'certificates',
-  'changed-certificates': 'certificates',
-  'file-cut-over': 'cut-over',
-  data: 'data',
-  format: 'data',
-  trust: 'trust',
-  'cut-over': 'cut-over',
-  compare: null,
-  unlisted: null,
-  'not-retired': 'migration',
-  'working-keys': 'decision',
-  'in-use': 'step',
-  unused: 'decision',
-  unidentified: 'decision',
-  'too-early': 'step',
-  'last-statement': 'data',
-  destruction: null,
-};
-
 /** Programs show the text of a wait alone, so it also has the lines and the command that settle the task. */
 export function waitsOf(tasks: readonly Task[], migration: FollowedMigration): readonly Wait[] {
   return tasks.flatMap((task) => {
-    const what = WAITS[task.kind];
+    const what = TASK_KINDS[task.kind].wait;
     if (what === null || !task.isDue) return [];
     const lines = task.edit.slice(0, EXAMPLE_LINES).map((addition) => lineInWords(addition, migration.file));
     return { what, text: [wordsOf(task, migration), ...lines, ...commandInWords(task)].join(' ') };

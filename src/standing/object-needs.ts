@@ -71,15 +71,15 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
   const isTried = context.attempt !== undefined;
   if (objection.finding === 'unread-data') return taskOfFiles(files, context);
   if (objection.finding === 'untried-data' && context.attempt?.lacksOption) return null;
-  const { wait } = FINDINGS[objection.finding];
-  switch (wait) {
+  const { task } = FINDINGS[objection.finding];
+  switch (task) {
     case 'rollover':
-      return choices.namedSuccessorOf(object.name) === undefined ? 'compare' : wait;
+      return choices.namedSuccessorOf(object.name) === undefined ? 'compare' : task;
     case 'move':
       if (object.key?.isReplaced && choices.namedSuccessorOf(object.name) !== undefined) return 'rollover';
       return isTried || choices.whyLeft(object.name) !== null ? 'decision' : 'move';
-    case 'service':
-      if (choices.escrow === undefined) return 'escrow-device';
+    case 'escrow-device':
+      if (choices.escrow === undefined) return task;
       return isTried ? 'decision' : 'escrow';
     case 'uses':
       if (objection.lost === undefined) return 'decision';
@@ -91,15 +91,11 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
       const isAccepted = objection.changed.every((name) => isAllowedChange(name, allowedChanges(choices.inputs)));
       return !isTried && isAccepted ? 'compare' : 'changed-certificates';
     }
-    // Without a default, the compiler points here when findings.ts gets a new kind of wait.
-    case 'format':
-    case 'trust':
-    case 'escrow':
-    case 'simulated':
-    case 'decision':
-      return wait;
-    case null:
+    // working-keys.ts creates this task when the key needs nothing else.
+    case 'in-use':
       return 'compare';
+    default:
+      return task;
   }
 }
 

@@ -118,8 +118,7 @@ const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
 
 /** A key that is still in use, or lacks only its exportable second copy, has neither failed nor gone missing. */
 function isFaulty({ objection }: KeyEntry): boolean {
-  const wait = objection && FINDINGS[objection.finding].wait;
-  return objection !== undefined && objection.finding !== 'in-use' && wait !== 'service' && wait !== 'escrow';
+  return objection !== undefined && !['in-use', 'escrow-device', 'escrow'].includes(FINDINGS[objection.finding].task);
 }
 
 function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {

@@ -10,7 +10,7 @@ import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { type Addition, editOf, type MigrationEdit } from '../playbook/migration-edit.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { NAMED_OBJECTS } from './open-work.ts';
-import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
+import { TASK_KINDS, type Task, type TaskObject } from './tasks.ts';
 
 /** Tells how the operator calls `migrate`. */
 export interface Invocation {
@@ -32,20 +32,9 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
   return tasks.map((task) => ({ ...task, edit: additionsFor(task, migration), ...commandFor(task, how) }));
 }
 
-/** The words of these tasks say how to go on. */
-const WITHOUT_COMMAND: readonly TaskKind[] = [
-  'signatures',
-  'simulated',
-  'working-keys',
-  'unused',
-  'unidentified',
-  'too-early',
-  'last-statement',
-];
-
 function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
-  const { option, isStatement } = TASK_KINDS[kind];
-  if (!isDue || WITHOUT_COMMAND.includes(kind)) return { command: null };
+  const { option, isStatement, hasNoCommand } = TASK_KINDS[kind];
+  if (!isDue || hasNoCommand) return { command: null };
   if (kind === 'way-back') return { command: `rollback ${values[0]}` };
   if (kind === 'in-use') return { command: 'retire --step 2' };
   if (option !== undefined) return { command: `${migrateCommand(how)} --${option}` };

@@ -7,8 +7,12 @@ export type Actor = 'keyferry' | 'operator' | 'owners' | 'certificate-authority'
 
 export type ConsentOption = 'allow-plaintext' | 'cut-over';
 
-interface Kind {
+interface Kind<Wait> {
   readonly who: Actor;
+  /** The released name in `waitingFor`. Null: no command waits for such a task. */
+  readonly wait: Wait;
+  /** True if the words of the task say how to go on. */
+  readonly hasNoCommand?: true;
   /** The option of `migrate` that settles the task. */
   readonly option?: ConsentOption;
   /** True if a line in the migration is enough, so that no further run is needed. */
@@ -17,41 +21,41 @@ interface Kind {
 
 /** Every list of tasks has this order, in which people can do them. */
 const KINDS = {
-  'way-back': { who: 'operator' },
-  'escrow-device': { who: 'operator' },
-  subject: { who: 'operator' },
-  usage: { who: 'owners' },
-  uses: { who: 'owners', isStatement: true },
-  signatures: { who: 'approvers' },
-  rollover: { who: 'owners' },
-  move: { who: 'keyferry' },
-  plaintext: { who: 'operator', option: 'allow-plaintext' },
-  escrow: { who: 'operator' },
-  'new-versions': { who: 'operator' },
-  'unlisted-versions': { who: 'operator' },
-  simulated: { who: 'operator' },
-  decision: { who: 'owners' },
-  certificates: { who: 'certificate-authority' },
-  'changed-certificates': { who: 'owners' },
-  'file-cut-over': { who: 'operator', option: 'cut-over' },
-  data: { who: 'owners', isStatement: true },
-  format: { who: 'owners', isStatement: true },
-  trust: { who: 'owners', isStatement: true },
-  'cut-over': { who: 'operator', option: 'cut-over' },
-  compare: { who: 'keyferry' },
-  unlisted: { who: 'owners' },
-  'not-retired': { who: 'operator' },
-  'working-keys': { who: 'owners' },
-  'in-use': { who: 'owners' },
-  unused: { who: 'owners' },
-  unidentified: { who: 'operator' },
-  'too-early': { who: 'operator' },
-  'last-statement': { who: 'owners', isStatement: true },
-  destruction: { who: 'approvers' },
-} as const satisfies Readonly<Record<string, Kind>>;
+  'way-back': { who: 'operator', wait: 'uses' },
+  'escrow-device': { who: 'operator', wait: 'decision' },
+  subject: { who: 'operator', wait: 'decision' },
+  usage: { who: 'owners', wait: 'decision' },
+  uses: { who: 'owners', wait: 'uses', isStatement: true },
+  signatures: { who: 'approvers', wait: 'signatures', hasNoCommand: true },
+  rollover: { who: 'owners', wait: 'decision' },
+  move: { who: 'keyferry', wait: null },
+  plaintext: { who: 'operator', wait: 'plaintext', option: 'allow-plaintext' },
+  escrow: { who: 'operator', wait: 'escrow' },
+  'new-versions': { who: 'operator', wait: 'decision' },
+  'unlisted-versions': { who: 'operator', wait: 'decision' },
+  simulated: { who: 'operator', wait: 'decision', hasNoCommand: true },
+  decision: { who: 'owners', wait: 'decision' },
+  certificates: { who: 'certificate-authority', wait: 'certificates' },
+  'changed-certificates': { who: 'owners', wait: 'certificates' },
+  'file-cut-over': { who: 'operator', wait: 'cut-over', option: 'cut-over' },
+  data: { who: 'owners', wait: 'data', isStatement: true },
+  format: { who: 'owners', wait: 'data', isStatement: true },
+  trust: { who: 'owners', wait: 'trust', isStatement: true },
+  'cut-over': { who: 'operator', wait: 'cut-over', option: 'cut-over' },
+  compare: { who: 'keyferry', wait: null },
+  unlisted: { who: 'owners', wait: null },
+  'not-retired': { who: 'operator', wait: 'migration' },
+  'working-keys': { who: 'owners', wait: 'decision', hasNoCommand: true },
+  'in-use': { who: 'owners', wait: 'step' },
+  unused: { who: 'owners', wait: 'decision', hasNoCommand: true },
+  unidentified: { who: 'operator', wait: 'decision', hasNoCommand: true },
+  'too-early': { who: 'operator', wait: 'step', hasNoCommand: true },
+  'last-statement': { who: 'owners', wait: 'data', hasNoCommand: true, isStatement: true },
+  destruction: { who: 'approvers', wait: null },
+} as const satisfies Readonly<Record<string, Kind<string | null>>>;
 
 export type TaskKind = keyof typeof KINDS;
-export const TASK_KINDS: Readonly<Record<TaskKind, Kind>> = KINDS;
+export const TASK_KINDS: Readonly<Record<TaskKind, Kind<(typeof KINDS)[TaskKind]['wait']>>> = KINDS;
 
 export interface TaskObject {
   readonly name: NamedObject;

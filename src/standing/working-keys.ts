@@ -36,6 +36,8 @@ export function taskAbout(kind: TaskKind, keys: readonly NamedKey[], fields: Par
   return [newTask(kind, { count: keys.length, objects: objects.slice(0, NAMED_OBJECTS), ...fields })];
 }
 
+export const lastStatementTasks = (keys: readonly NamedKey[]): readonly Task[] => taskAbout('last-statement', keys);
+
 /** `keys` need nothing but their retirement. `step` is the step that comes next, if any does. */
 export function workingKeyTasks(
   keys: readonly KeyEntry[],

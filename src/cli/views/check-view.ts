@@ -107,7 +107,7 @@ async function showAdvice(screen: Screen, { groups, lostUses }: CheckReport, isO
   if (lostUses !== undefined && !isOfMigration) await screen.result(escapeControls(lostUses.text));
   const findings = groups.flatMap(({ name }) => (name === 'left-behind' ? [] : [name]));
   // Only `check` can begin the list of objects to leave behind, so it says that in a migration too.
-  const mayStay = (finding: Finding): boolean => ['move', 'decision'].includes(FINDINGS[finding].wait ?? '');
+  const mayStay = (finding: Finding): boolean => ['move', 'decision'].includes(FINDINGS[finding].task);
   for (const advice of adviceFor(isOfMigration ? findings.filter(mayStay) : findings)) await screen.result(advice);
 }
 

@@ -1,21 +1,7 @@
 /** Lists all answers to the question whether an object is still usable without its old device. */
 
-/** The work for which `migrate` waits. standing/object-needs.ts turns it into a task. */
-export type Awaited =
-  | 'move'
-  | 'rollover'
-  | 'uses'
-  | 'certificates'
-  | 'data'
-  | 'format'
-  | 'trust'
-  | 'escrow'
-  | 'service'
-  | 'simulated'
-  | 'decision';
-
 /** No column has a default, so the compiler asks for each of them in a new row. */
-interface Properties {
+interface Properties<Task> {
   /** For the lines of `keyferry check`. NEW stands for the new devices, and OLD for the old one. */
   readonly words: string;
   readonly mayGo: boolean;
@@ -32,7 +18,8 @@ interface Properties {
   readonly inRetire: 'go-on' | 'skip' | 'fail';
   /** The general way on that `check` prints. `none`: the reason of each object has the way on, or none is needed. */
   readonly advice: 'move-or-leave' | 'keep-material' | 'none';
-  readonly wait: Awaited | null;
+  /** The kind of task in standing/tasks.ts that settles the finding. */
+  readonly task: Task;
 }
 
 const CLEARED = {
@@ -41,7 +28,7 @@ const CLEARED = {
   isDecidable: false,
   inRetire: 'go-on',
   advice: 'none',
-  wait: null,
+  task: 'compare',
 } as const;
 
 const TABLE = {
@@ -62,7 +49,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'shared-name': {
     words: 'on NEW, but ANOTHER KEY there has the same label and id',
@@ -72,7 +59,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'lost-use': {
     words: 'the copy on NEW cannot do all that the old key can',
@@ -82,7 +69,7 @@ const TABLE = {
     isDecidable: true,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'uses',
+    task: 'uses',
   },
   'lost-restriction': {
     words: 'the copy on NEW lacks a restriction',
@@ -92,7 +79,7 @@ const TABLE = {
     isDecidable: true,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'lost-certificate': {
     words: 'same key on NEW, certificate missing',
@@ -102,7 +89,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'not-comparable': {
     words: 'cannot be compared with the key on NEW',
@@ -112,7 +99,7 @@ const TABLE = {
     isDecidable: true,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   simulated: {
     words: 'only on a simulated device',
@@ -122,7 +109,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'simulated',
+    task: 'simulated',
   },
   'lost-successor': {
     words: 'replaced, but the successor is lost',
@@ -132,7 +119,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'rotated-successor': {
     words: 'replaced, but a later version of the successor must be adopted',
@@ -142,7 +129,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   unadopted: {
     words: 'replaced, but the list names another successor',
@@ -152,7 +139,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'rollover',
+    task: 'rollover',
   },
   uncertified: {
     words: 'replaced, certificate missing',
@@ -162,7 +149,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'certificates',
+    task: 'certificates',
   },
   'open-data': {
     words: 'replaced, but data may still need the old key',
@@ -172,7 +159,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'move-or-leave',
-    wait: 'data',
+    task: 'data',
   },
   'open-trust': {
     words: 'replaced, but verifiers may still need the old key',
@@ -182,7 +169,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'trust',
+    task: 'trust',
   },
   'unread-data': {
     words: 'the same key is on NEW, but cannot read listed files there',
@@ -192,7 +179,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'untried-data': {
     words: 'may be the key of a listed file that is not converted yet',
@@ -202,7 +189,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'decision',
+    task: 'decision',
   },
   'other-format': {
     words: 'the same key is on NEW, but data in the old format may still need the old key',
@@ -212,7 +199,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'format',
+    task: 'format',
   },
   unconfirmed: {
     words: 'packed, without a recent receipt',
@@ -222,7 +209,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'service-need': {
     words: 'a key service may need the material again',
@@ -232,7 +219,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'keep-material',
-    wait: 'service',
+    task: 'escrow-device',
   },
   'no-escrow': {
     words: 'on NEW, but without an exportable copy on the escrow device',
@@ -242,7 +229,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'escrow',
+    task: 'escrow',
   },
   'opens-backup': {
     words: 'opens a backup',
@@ -252,7 +239,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
   'in-use': {
     words: 'on NEW, but an application may still use it on OLD',
@@ -262,7 +249,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: null,
+    task: 'in-use',
   },
   'unknown-needs': {
     words: 'may be needed: the migration or a record cannot be read',
@@ -272,7 +259,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'skip',
     advice: 'none',
-    wait: 'decision',
+    task: 'decision',
   },
   'only-here': {
     words: 'only on OLD',
@@ -282,7 +269,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'move',
+    task: 'move',
   },
   hidden: {
     words: 'hidden from this login',
@@ -292,7 +279,7 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'none',
-    wait: 'decision',
+    task: 'decision',
   },
   unreadable: {
     words: 'could not be read',
@@ -302,12 +289,12 @@ const TABLE = {
     isDecidable: false,
     inRetire: 'fail',
     advice: 'move-or-leave',
-    wait: 'decision',
+    task: 'decision',
   },
-} as const satisfies Readonly<Record<string, Properties>>;
+} as const satisfies Readonly<Record<string, Properties<string>>>;
 
 export type Finding = keyof typeof TABLE;
-export const FINDINGS: Readonly<Record<Finding, Properties>> = TABLE;
+export const FINDINGS: Readonly<Record<Finding, Properties<(typeof TABLE)[Finding]['task']>>> = TABLE;
 
 /** True if the old device is no longer needed for this object. */
 export const isCleared = ({ finding, decision }: { readonly finding: Finding; readonly decision?: object }): boolean =>

@@ -53,10 +53,10 @@ function inWords(heading: Heading, answer: Answer, consent: string | undefined):
 }
 
 function adviceFor(finding: Finding): string | undefined {
-  const { advice, wait } = FINDINGS[finding];
+  const { advice, task } = FINDINGS[finding];
   // The reasons of these findings have the way on.
-  if (advice !== 'move-or-leave' || wait === 'data') return undefined;
-  if (wait === 'certificates') return 'Have its CSR signed, and store the certificate with keyferry migrate.';
+  if (advice !== 'move-or-leave' || task === 'data') return undefined;
+  if (task === 'certificates') return 'Have its CSR signed, and store the certificate with keyferry migrate.';
   if (finding === 'unreadable')
     return 'Repeat the check. If the error remains, look at the object with the tool of the device.';
   return 'Move or replace it, or list it in a file for --leave, with who has decided that and why.';
