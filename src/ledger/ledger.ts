@@ -39,6 +39,7 @@ import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed
 import type { ManifestRows } from './manifest-rows.ts';
 import type { Grounds } from './records.ts';
 import type { TrustRecord } from './trust-record.ts';
+import { isSigner, isTrustedDirectly } from './trust-rule.ts';
 import type { RecordedUse, UsageRecord } from './usage-record.ts';
 
 /** A device whose keys runs or checks have read. */
@@ -262,7 +263,8 @@ export class Ledger {
     if (locator.class !== 'private' || entry.arrival?.kind !== 'successor' || entry.destroyed !== undefined)
       return false;
     const isNamed = this.trustIn(namedKey(entry)).length > 0;
-    if (trust === undefined) return entry.everUses.includes('sign') && entry.isCertified === false && !isNamed;
+    if (trust === undefined)
+      return isSigner(locator.class, entry.everUses) && isTrustedDirectly(entry) === true && !isNamed;
     if (trust.isOpen) return true;
     // People can take a statement out of their migration again.
     return trust.statement !== undefined && this.choicesOf(locator.serial).length > 0 && !isNamed;

@@ -8,6 +8,7 @@ import { shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { isRsaCipher } from '../ledger/gate/needs/unlisted-data.ts';
 import { RSA_PADDINGS } from '../ledger/gate/samples.ts';
+import { needsTrustStatement } from '../ledger/trust-rule.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { futureTasks } from '../standing/command-tasks.ts';
 import type { Context } from '../standing/object-needs.ts';
@@ -27,7 +28,7 @@ export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Conte
 
 function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: Context): Iterable<OpenObject> {
   for (const object of recordedObjects(ledger, placesIn(ledger), migration)) if (object.hasArrived) yield object;
-  const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (kind === 'end-entity' ? [] : key)));
+  const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (needsTrustStatement(kind) ? key : [])));
   const losesPadding =
     migration.choices.escrow === undefined && survey.targets.every((to) => lacksPadding(survey.source, to));
   for (const surveyed of survey.keys) {

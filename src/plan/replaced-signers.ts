@@ -4,10 +4,10 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRecord, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, shownName, usesIn } from '../keys/key-record.ts';
 import { DeviceIndex } from '../ledger/gate/device-index.ts';
-import { type Roles, type SignerKind, signerKind } from '../ledger/gate/needs/trust.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import { isSigner, type Roles, type SignerKind, signerKind } from '../ledger/trust-rule.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Playbook } from '../playbook/model.ts';
@@ -45,7 +45,7 @@ export async function signersAmong(
   replaced: readonly KeyRecord[],
   mayUseKeys = true,
 ): Promise<readonly ReplacedSigner[]> {
-  const keys = replaced.filter((key) => key.class === 'private' && key.attributes.sign === true);
+  const keys = replaced.filter((key) => isSigner(key.class, usesIn(key.attributes)));
   const index = new DeviceIndex(source);
   return await inParallel(keys, keysAtOnce([source]), async (key) => {
     const roles = await index.rolesOf(key.locator, mayUseKeys).catch(unreadable);

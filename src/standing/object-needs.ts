@@ -16,6 +16,7 @@ import { FINDINGS } from '../ledger/gate/findings.ts';
 import { isAesCipher } from '../ledger/gate/needs/unlisted-data.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
+import { isSigner, isTrustedDirectly } from '../ledger/trust-rule.ts';
 import { lacksCutOver } from '../plan-model/causes.ts';
 import { ROUTES } from '../playbook/shipped.ts';
 import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
@@ -189,13 +190,10 @@ function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, co
     return;
   }
   if (name.class === 'private' && key.isCertified === true && !hasArrived) yield later('certificates');
-  if (isTrusted(key) && choices.trustIn(name).length === 0) yield later('trust');
+  const mayBeTrusted = isSigner(view.locator.class, view.uses) && isTrustedDirectly(key) !== false;
+  if (mayBeTrusted && choices.trustIn(name).length === 0) yield later('trust');
   if (!canReadData(view.locator.class, view.uses)) return;
   if (ledger.statementOf(view) === null) yield later('data');
   const lacksCutOver = hasArrived && entry !== undefined ? ledger.awaitsCutOver(entry) : !canSwitchOffKeys(from);
   if (lacksCutOver && !files.hasAny) yield later('cut-over');
 }
-
-/** Verifiers of a key that a CA has certified trust the CA, and not the key. */
-const isTrusted = ({ view, isCertified, isTrustAnchor }: OpenKey): boolean =>
-  view.locator.class === 'private' && view.uses.includes('sign') && (isCertified !== true || isTrustAnchor);

@@ -6,12 +6,13 @@ import { isKind } from '../../device/adapter.ts';
 import { usesIn } from '../../keys/key-record.ts';
 import { onCode, readIfThere, refOn } from '../../proof/material.ts';
 import type { Ledger } from '../ledger.ts';
+import { isSigner } from '../trust-rule.ts';
 import type { GoingKey } from './going.ts';
 import type { OldKey } from './old-key.ts';
 import { isKeyWay, type Way } from './way.ts';
 
 export async function hasEverSigned({ scene, old, way }: GoingKey): Promise<boolean> {
-  if (old.uses.includes('sign')) return true;
+  if (isSigner(old.record.class, old.uses)) return true;
   return (await hasInheritedSigning(way)) || (await hasVerifyingPublicKey(old, scene.ledger));
 }
 

@@ -8,13 +8,14 @@
  *
  * A statement holds only for the old key and the successor for which it has first counted.
  */
-import type { BoundDevice, OtherObject } from '../../../device/adapter.ts';
+import type { BoundDevice } from '../../../device/adapter.ts';
 import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { namedKey } from '../../../plan-model/key-list.ts';
 import { onCode, refOn } from '../../../proof/material.ts';
 import type { TrustStatement } from '../../current-migration.ts';
 import type { Said, TrustedKeys } from '../../trust-record.ts';
+import { needsTrustStatement, type SignerKind, signerKind } from '../../trust-rule.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { hasEverSigned } from '../former-signer.ts';
@@ -22,17 +23,6 @@ import { type GoingKey, isUnseen } from '../going.ts';
 import { hasCopy } from '../way.ts';
 import type { Proof } from '../what-stays.ts';
 import { demandsOn, proofOf } from './certificates.ts';
-
-export type SignerKind = 'authority' | 'self-signed' | 'bare' | 'end-entity';
-
-/** Undefined stands for a certificate that cannot be read. */
-export type Roles = readonly OtherObject['role'][];
-
-export function signerKind(roles: Roles): SignerKind {
-  if (roles.some((role) => role?.isAuthority)) return 'authority';
-  if (roles.some((role) => role?.isSelfSigned)) return 'self-signed';
-  return roles.length === 0 || roles.includes(undefined) ? 'bare' : 'end-entity';
-}
 
 const DEPENDENTS: Readonly<Record<SignerKind, string>> = {
   authority: 'it is the key of a CA, and must sign CRLs until its last certificate has expired',
@@ -50,7 +40,7 @@ export async function trust(key: GoingKey): Promise<Answer> {
   if (!(await hasEverSigned(key))) return notConcerned('cannot-sign');
 
   const kind = signerKind(await own.rolesOf(record.locator, scene.mayUseKeys));
-  const certificate = kind === 'end-entity' ? await issuedCertificate(key) : undefined;
+  const certificate = needsTrustStatement(kind) ? undefined : await issuedCertificate(key);
   if (certificate !== undefined) return met(certificate);
   const statements = scene.ledger.trustIn(namedKey(record));
   const fitting: Said[] = question.trust === undefined ? [] : [{ text: question.trust }];

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { attempt } from '../../../../src/adapters/pkcs11/probes/wrap-probe.ts';
+import { attempt } from '../../../../src/adapters/pkcs11/module/optional-calls.ts';
 import { openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 /** A device that refuses the first `refusals` calls with the error `value`, and then answers. */
