@@ -52,3 +52,12 @@ test('triple-DES keys that cannot move get AES successors', async () => {
   expect(await fixture.labels('target', 'key.type == "aes"')).toEqual(['fixed-0001', 'two-key']);
   expect(await fixture.labels('target', 'key.type == "des3"')).toEqual(['moving-0001']);
 });
+
+test('an extractable triple-DES key with a successor blocks no later migrate', async () => {
+  const fixture = toFipsCluster();
+  await fixture.fill('old-', 1, { type: 'des3' });
+  const inputs = ['prefix=old-', 'type=aes-256', 'also_extractable=true'].flatMap((input) => ['-i', input]);
+  expect(await fixture.keyferry('run', 'replace-keys', '--yes', ...inputs)).toMatchObject({ code: 0 });
+  fixture.describe('inputs: { elsewhere: "nothing else, says Anna" }');
+  await fixture.migrate(0);
+});

@@ -12,7 +12,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { HMAC_TYPE, hasHmacType } from '../../keys/allowed-losses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
-import { isOfRefusedType } from '../../keys/refused-types.ts';
+import { isOfRefusedType, TAKES_NO_TRIPLE_DES } from '../../keys/refused-types.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import { Gate } from '../../ledger/gate/gate.ts';
@@ -93,8 +93,7 @@ export async function surveyDevice(
     const keys: KeyRecord[] = [];
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
-    const plans = [...routes.values()].map(({ planned }) => planned);
-    for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, plans);
+    for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, routes, ledger);
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
     for (const [target, found] of routes) {
@@ -128,9 +127,19 @@ export async function surveyDevice(
 }
 
 /** A cipher key whose type no destination takes needs a successor, as if it were non-exportable. */
-function withTypeRefusal(key: KeyRecord, plans: readonly PlannedRoutes[]): KeyRecord {
+function withTypeRefusal(
+  key: KeyRecord,
+  routes: ReadonlyMap<BoundDevice, Pick<Destination, 'planned'>>,
+  ledger: Ledger,
+): KeyRecord {
   if (!key.exportable || key.type !== 'des3' || key.attributes.decrypt !== true) return key;
-  const reasons = plans.map((planned) => planned.of(key)?.reason);
+  const arrival = ledger.find(key)?.arrival;
+  // Once the successor exists, a plan stops at its name, and no longer tries the type.
+  const reasons = [...routes].map(([{ settings, description }, { planned }]) =>
+    arrival?.kind === 'successor' && arrival.locator.serial === description.serial
+      ? `${settings.name} ${TAKES_NO_TRIPLE_DES}`
+      : planned.of(key)?.reason,
+  );
   const [reason] = reasons;
   return reason !== undefined && reasons.every(isOfRefusedType) ? { ...key, exportable: false, reason } : key;
 }
