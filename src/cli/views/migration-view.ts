@@ -247,7 +247,9 @@ async function showShortAsks(
     ? `The migration will ask for: ${later.join('; ')}.`
     : `${quantity(later.length, 'more task')} will follow.`;
   if (later.length > 0) await screen.result(`${rest} --verbose says more.`);
-  if (isEnding) await showEdit(screen, edit);
+  // An escrow device should have its copies before the keys move.
+  const needsEdit = due.length > 0 || openWork.some(({ what }) => what === 'escrow-device');
+  if (isEnding && needsEdit) await showEdit(screen, edit);
 }
 
 /** `shownPlan` is the plan that the operator has just seen. */
