@@ -40,6 +40,7 @@ export const once: ViteUserConfig['test'] = {
 
 /** What all test files need. */
 export const shared: ViteUserConfig = {
+  root: import.meta.dirname,
   plugins: [builtSource],
   test: {
     server: { deps: { external: [/\/dist\//] } },

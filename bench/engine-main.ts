@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { openRunStore } from '../src/journal/run-store.ts';
 import { Ledger } from '../src/ledger/ledger.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
-import { usableMechanisms } from '../src/plan/routes.ts';
+import { usableMechanisms } from '../src/plan/steps/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
 import { loadPlaybook } from '../src/playbook/parse-playbook.ts';
 import { loadAdapters } from '../src/session/project/registry.ts';

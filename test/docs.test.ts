@@ -9,7 +9,7 @@ import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
 import { createProgram } from '../src/cli/command-line.ts';
 import type { Shell } from '../src/cli/shell.ts';
 import { ERROR_CODES } from '../src/errors/codes.ts';
-import { NEEDS } from '../src/ledger/gate/needs.ts';
+import { NEEDS } from '../src/gate/needs.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { modulesNamed } from '../src/storage/pkcs11-modules.ts';
 import { commandsOf, PAGES } from './manual/page.ts';

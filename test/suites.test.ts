@@ -23,13 +23,13 @@ async function filesOf(config: string): Promise<string[]> {
 
 test.each([
   ['vitest.config.ts', ''],
-  ['vitest.programs.config.ts', 'programs'],
-  ['vitest.long.config.ts', 'long'],
+  ['test/config/programs.config.ts', 'programs'],
+  ['test/config/long.config.ts', 'long'],
 ])('%s runs each file with its suffix once, and no other file', async (config, suffix) => {
   expect(await filesOf(config)).toEqual(FILES.filter((path) => suffixOf(path) === suffix));
 });
 
 test('the soak tests run each file with their suffix, besides the full sizes of other files', async () => {
   const isSoak = (path: string): boolean => suffixOf(path) === 'soak';
-  expect((await filesOf('vitest.soak.config.ts')).filter(isSoak)).toEqual(FILES.filter(isSoak));
+  expect((await filesOf('test/config/soak.config.ts')).filter(isSoak)).toEqual(FILES.filter(isSoak));
 });

@@ -8,7 +8,7 @@ export const WITHOUT_CERTIFICATES =
 
 /**
  * The output `certificateRoom` of a preview, on a device that holds only so many certificates. A preview sees only some
- * keys, so the plan adds up what all of them need (src/plan/target-room.ts).
+ * keys, so the plan adds up what all of them need (src/plan/target/target-room.ts).
  */
 export interface CertificateRoom {
   readonly limit: number;

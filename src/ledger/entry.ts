@@ -21,7 +21,7 @@ import {
 import { hasFixedUses } from '../keys/working-key.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
-import type { Finding } from './gate/findings.ts';
+import type { Finding } from './findings.ts';
 import { outOfService } from './out-of-service.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;

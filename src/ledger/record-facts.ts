@@ -4,7 +4,7 @@ import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { expiryIn, isVoidTrust, lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
-import { FINDINGS, isCleared } from './gate/findings.ts';
+import { FINDINGS, isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 

@@ -14,7 +14,7 @@ import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
-import { FINDINGS, type Finding } from './gate/findings.ts';
+import { FINDINGS, type Finding } from './findings.ts';
 
 const FORMAT = 1;
 const FOLDER = 'ledger';

@@ -4,7 +4,7 @@
  */
 import type { Locator, Usage } from '../keys/key-record.ts';
 import type { KeyEntry, KeyView, SwitchOff } from './entry.ts';
-import type { Finding } from './gate/findings.ts';
+import type { Finding } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';
 

@@ -5,13 +5,13 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { fetchSharedRuns } from '../journal/run-store.ts';
 import { checkOldDevice } from '../migration/check/check-old-device.ts';
 import { checkJson } from '../migration/check/check-report.ts';
-import { type Attendant, migrate } from '../migration/migrate.ts';
+import { type MigrationCallbacks, migrate } from '../migration/migrate.ts';
 import type { MigrationResult } from '../migration/result.ts';
 import { retire } from '../migration/retire.ts';
 import type { MigrationOptions as CommonOptions } from '../migration/stage.ts';
 import { surveyDevice } from '../migration/survey/survey-device.ts';
 import { surveyJson } from '../migration/survey/survey-json.ts';
-import { writePlanFile } from '../plan/plan-file.ts';
+import { writePlanFile } from '../plan/saved/plan-file.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { ComparedItem, MigrationDocument, RollbackDocument } from '../report/documents.ts';
 import { jsonReport, statusJson, summaryJson } from '../report/json.ts';
@@ -83,7 +83,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
   const inMigration = (
     file: string,
     given: MigrationOptions,
-    work: (caller: Caller, options: CommonOptions, attendant: Attendant) => Promise<MigrationResult>,
+    work: (caller: Caller, options: CommonOptions, callbacks: MigrationCallbacks) => Promise<MigrationResult>,
   ): Promise<MigrationOutcome> =>
     call(given, async (each, common) => {
       const options = {
@@ -100,7 +100,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
 
   return withOptionsChecked({
     migrate: (file, given = {}) =>
-      inMigration(file, given, (caller, options, attendant) =>
+      inMigration(file, given, (caller, options, callbacks) =>
         migrate(
           caller,
           {
@@ -111,18 +111,18 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
             plan: given.plan,
             expectDigest: given.expectDigest,
           },
-          attendant,
+          callbacks,
         ),
       ),
     retire: (file, step, given = {}) =>
-      inMigration(file, given, (caller, options, attendant) => {
+      inMigration(file, given, (caller, options, callbacks) => {
         // Without a step, a repeated call would take the next one.
         if (![1, 2, 3].includes(step))
           throw new KeyferryError('usage', 'The step must be 1, 2 or 3; nothing was done.');
         return retire(
           caller,
           { ...options, step, skipBlocked: given.skipBlocked === true, skipWait: given.skipWait === true },
-          attendant,
+          callbacks,
         );
       }),
     plan: (playbook, given = {}) =>

@@ -7,7 +7,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { EVIDENCE_CURVES, keyProblem } from '../keys/signing-key.ts';
 import { type RequestOptions, requestSignatures, signPlan } from '../migration/plan-signatures.ts';
-import { namedMigrationPlan } from '../plan/migration-plan-file.ts';
+import { namedMigrationPlan } from '../plan/saved/migration-plan-file.ts';
 import { migrationOf } from '../plan-model/model.ts';
 import { mayStillSign } from '../report/approval-json.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';

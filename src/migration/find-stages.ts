@@ -15,7 +15,7 @@ import { type KeyRecord, type Locator, locatorName, shownName } from '../keys/ke
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { listedName, objectIn } from '../plan/listed-keys.ts';
+import { listedName, objectIn } from '../plan/selection/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { ROUTES } from '../playbook/shipped.ts';

@@ -4,10 +4,10 @@
  */
 
 import { type BoundDevice, isKind } from '../device/adapter.ts';
+import { isRsaCipher } from '../gate/needs/unlisted-data.ts';
+import { RSA_PADDINGS } from '../gate/samples.ts';
 import { shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
-import { isRsaCipher } from '../ledger/gate/needs/unlisted-data.ts';
-import { RSA_PADDINGS } from '../ledger/gate/samples.ts';
 import { needsTrustStatement } from '../ledger/trust-rule.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { futureTasks } from '../standing/command-tasks.ts';

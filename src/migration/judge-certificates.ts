@@ -5,16 +5,16 @@
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { chainEnds, inheritanceOf } from '../device/returned-certificates.ts';
-import { changesInWords } from '../keys/certificate-changes.ts';
-import { type NewName, renamed } from '../keys/key-record.ts';
 import {
   type Answered,
   bestFirst,
   CertificateFolder,
   type Judged,
   type Replacement,
-} from '../ledger/gate/certificate-folder.ts';
-import { DeviceIndex } from '../ledger/gate/device-index.ts';
+} from '../gate/certificate-folder.ts';
+import { DeviceIndex } from '../gate/device-index.ts';
+import { changesInWords } from '../keys/certificate-changes.ts';
+import { type NewName, renamed } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { JudgedCertificate } from '../plan/plan-items.ts';
 import { namedKey } from '../plan-model/key-list.ts';

@@ -6,7 +6,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedObject } from '../ledger/records.ts';
-import { listedKeys, listedName } from '../plan/listed-keys.ts';
+import { listedKeys, listedName } from '../plan/selection/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import { nameOfObject } from '../standing/open-objects.ts';

@@ -7,7 +7,7 @@
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { isCleared } from '../ledger/gate/findings.ts';
+import { isCleared } from '../ledger/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import { isRetiring } from '../playbook/stages.ts';
 import type { MigrationDocument } from '../report/documents.ts';
@@ -42,7 +42,7 @@ export interface MigrateOptions extends MigrationOptions, GivenConsents {
   readonly wantsPlan?: boolean;
 }
 
-export interface Attendant {
+export interface MigrationCallbacks {
   readonly follow: Follow;
   /** Called if there is work, and once more before keys are shared. If it rejects, no new run starts. */
   readonly confirm?: ((plan: MigrationDocument) => Promise<void>) | undefined;
@@ -54,18 +54,22 @@ export interface Attendant {
 interface Command {
   readonly work: OpenMigration;
   readonly options: MigrateOptions;
-  readonly attendant: Attendant;
+  readonly callbacks: MigrationCallbacks;
   readonly saved: SavedPlan | undefined;
   /** The runs that the command has continued or started so far. */
   readonly runs: RunResult[];
 }
 
-export async function migrate(caller: Caller, options: MigrateOptions, attendant: Attendant): Promise<MigrationResult> {
-  return await conclude(await withDevicePool(caller, options, (pooled) => migrateInPool(pooled, options, attendant)));
+export async function migrate(
+  caller: Caller,
+  options: MigrateOptions,
+  callbacks: MigrationCallbacks,
+): Promise<MigrationResult> {
+  return await conclude(await withDevicePool(caller, options, (pooled) => migrateInPool(pooled, options, callbacks)));
 }
 
-async function migrateInPool(caller: Caller, asked: MigrateOptions, attendant: Attendant): Promise<Ending> {
-  const command = await open(caller, asked, attendant);
+async function migrateInPool(caller: Caller, asked: MigrateOptions, callbacks: MigrationCallbacks): Promise<Ending> {
+  const command = await open(caller, asked, callbacks);
   const { work, options, saved, runs } = command;
   const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
   runs.push(...(await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest)));
@@ -78,7 +82,7 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, attendant: A
   if (signatures.length > 0) return endingOf(command, draft.parts, signatures);
 
   if (draft.hasWork) {
-    await attendant.confirm?.({ ...planToConfirm(work, { ...draft.partsOfPlan, runs }), ...draft.openWork });
+    await callbacks.confirm?.({ ...planToConfirm(work, { ...draft.partsOfPlan, runs }), ...draft.openWork });
     const stop = await runStages(draft.work, draft.planned, draft.startable, runs);
     if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
   }
@@ -89,11 +93,11 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, attendant: A
 
 const isSaving = ({ out, wantsPlan }: MigrateOptions): boolean => out !== undefined || wantsPlan === true;
 
-async function open(caller: Caller, asked: MigrateOptions, attendant: Attendant): Promise<Command> {
+async function open(caller: Caller, asked: MigrateOptions, callbacks: MigrationCallbacks): Promise<Command> {
   const saved = await savedPlanOf(asked);
   const wave = saved === undefined ? asked.wave : (saved.head.wave ?? undefined);
   const options = { ...asked, wave, dryRun: asked.dryRun || isSaving(asked) };
-  return { work: await openMigration(caller, options, attendant.follow), options, attendant, saved, runs: [] };
+  return { work: await openMigration(caller, options, callbacks.follow), options, callbacks, saved, runs: [] };
 }
 
 async function savedPlanOf(options: MigrateOptions): Promise<SavedPlan | undefined> {
@@ -121,7 +125,7 @@ async function endWithPlan(command: Command, draft: MigrationDraft, signatures: 
 
 /** Records the cut-over, checks the devices, and shares the keys that the check has proven. */
 async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
-  const { options, attendant, saved, runs } = command;
+  const { options, callbacks, saved, runs } = command;
   const { work, planned, stageTasks, found } = draft;
   const cutOverKeys = await recordCutOver(command, draft);
   let checked = await checkOpenObjects(work, found);
@@ -135,7 +139,7 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const sharing = stages.filter((stage) => planned.isAllowed(stage));
   if (sharing.length > 0) {
     const documents = sharing.map((stage) => planned.documentOf(stage));
-    await attendant.confirm?.(planToConfirm(work, { ...draft.parts, runs, stages: documents }));
+    await callbacks.confirm?.(planToConfirm(work, { ...draft.parts, runs, stages: documents }));
     const stop = await runStages(work, planned, sharing, runs);
     if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
     checked = await checkOpenObjects(work, found);
@@ -147,10 +151,10 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining) };
 }
 
-async function recordCutOver({ options, attendant }: Command, { work, found }: MigrationDraft): Promise<number> {
+async function recordCutOver({ options, callbacks }: Command, { work, found }: MigrationDraft): Promise<number> {
   if (!options.cutOver || canSwitchOffKeys(work.from)) return 0;
   const job = await import('./cut-over.ts');
-  return await job.recordCutOver(work, found, attendant.confirmCutOver);
+  return await job.recordCutOver(work, found, callbacks.confirmCutOver);
 }
 
 interface OpenObjects {

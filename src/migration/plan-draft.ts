@@ -6,10 +6,10 @@ import { type Locator, locatorName, shownLabel, shownName } from '../keys/key-re
 import type { Decision } from '../ledger/entry.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { addTo } from '../lists-by-key.ts';
-import { finalSentencesOfAll } from '../plan/highlights.ts';
-import { listedName, rowFinder } from '../plan/listed-keys.ts';
-import { sealedPlan, writeMigrationPlan } from '../plan/migration-plan-file.ts';
-import { isInWave } from '../plan/read-key-list.ts';
+import { finalSentencesOfAll } from '../plan/forecast/highlights.ts';
+import { sealedPlan, writeMigrationPlan } from '../plan/saved/migration-plan-file.ts';
+import { listedName, rowFinder } from '../plan/selection/listed-keys.ts';
+import { isInWave } from '../plan/selection/read-key-list.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import {

@@ -16,7 +16,7 @@ import { ascii, expiryAfter, expiryText, hasExpired, planStatementText } from '.
 import { quantity } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
-import { DAY_MS } from '../ledger/gate/waiting-time.ts';
+import { DAY_MS } from '../gate/waiting-time.ts';
 import { type MigrationPlan, promisedItems } from '../plan-model/migration-plan.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { PlanApprovalDocument } from '../report/documents.ts';

@@ -2,7 +2,7 @@
 
 import { AWAITS_RECIPIENT } from '../device/built-in/built-ins.ts';
 import { canReencryptFiles } from '../device/migration-abilities.ts';
-import { finalSentencesOfAll } from '../plan/highlights.ts';
+import { finalSentencesOfAll } from '../plan/forecast/highlights.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
 import { isConverting, STAGES } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';

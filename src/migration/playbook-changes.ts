@@ -1,7 +1,7 @@
 import type { DeviceSettings } from '../device/adapter.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { deletesSource } from '../plan/routes.ts';
+import { deletesSource } from '../plan/steps/routes.ts';
 import { actionsOf } from '../playbook/actions.ts';
 import type { Json, Playbook, Step } from '../playbook/model.ts';
 import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';

@@ -6,7 +6,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../keys/certificate-changes.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
-import { listedName } from '../plan/listed-keys.ts';
+import { listedName } from '../plan/selection/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines } from '../plan-model/facts.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
@@ -184,7 +184,7 @@ export async function resumeOwnRuns(
 
 async function hasOtherWaves({ home, wave }: MigrationOptions, run: string): Promise<boolean> {
   if (wave === undefined) return false;
-  const { isInWave } = await import('../plan/read-key-list.ts');
+  const { isInWave } = await import('../plan/selection/read-key-list.ts');
   return await readRun(home, run, async (journal, isOwned) => {
     for await (const { item } of readRunRecord(journal, isOwned).items()) {
       const { source, action } = item;

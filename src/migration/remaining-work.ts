@@ -9,7 +9,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { labelText, locatorName, shownName } from '../keys/key-record.ts';
 import { otherRequestNames } from '../keys/request-names.ts';
 import type { KeyView } from '../ledger/entry.ts';
-import { NO_CERTIFICATE } from '../plan/stage-files.ts';
+import { NO_CERTIFICATE } from '../plan/selection/stage-files.ts';
 import { keyFileName } from '../playbook/plain-label.ts';
 import { STAGES } from '../playbook/stages.ts';
 import { unlistedTasks } from '../standing/command-tasks.ts';

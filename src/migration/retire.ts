@@ -3,7 +3,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyView } from '../ledger/entry.ts';
-import { FINDINGS } from '../ledger/gate/findings.ts';
+import { FINDINGS } from '../ledger/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -23,7 +23,7 @@ import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed, listedIn } from './listed-objects.ts';
-import type { Attendant } from './migrate.ts';
+import type { MigrationCallbacks } from './migrate.ts';
 import { retiringPlaybookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { ReadyKeys } from './ready-keys.ts';
@@ -55,11 +55,19 @@ export interface RetireOptions extends MigrationOptions {
   readonly skipWait: boolean;
 }
 
-export async function retire(caller: Caller, options: RetireOptions, attendant: Attendant): Promise<MigrationResult> {
-  return await conclude(await withDevicePool(caller, options, (pooled) => retireInPool(pooled, options, attendant)));
+export async function retire(
+  caller: Caller,
+  options: RetireOptions,
+  callbacks: MigrationCallbacks,
+): Promise<MigrationResult> {
+  return await conclude(await withDevicePool(caller, options, (pooled) => retireInPool(pooled, options, callbacks)));
 }
 
-async function retireInPool(caller: Caller, options: RetireOptions, { follow, confirm }: Attendant): Promise<Ending> {
+async function retireInPool(
+  caller: Caller,
+  options: RetireOptions,
+  { follow, confirm }: MigrationCallbacks,
+): Promise<Ending> {
   const work = await openMigration(caller, options, follow);
   requireRetirable(work, options);
   const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];

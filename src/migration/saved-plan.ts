@@ -7,9 +7,9 @@ import { orError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
-import { readMigrationPlan } from '../plan/migration-plan-file.ts';
-import { APPEARED, type Pin, pinOf } from '../plan/pinned-items.ts';
-import { isInWave, readKeyList } from '../plan/read-key-list.ts';
+import { readMigrationPlan } from '../plan/saved/migration-plan-file.ts';
+import { APPEARED, type Pin, pinOf } from '../plan/saved/pinned-items.ts';
+import { isInWave, readKeyList } from '../plan/selection/read-key-list.ts';
 import {
   isTrustColumn,
   type KeyList,

@@ -1,6 +1,6 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
 import { locatorName, shownName } from '../keys/key-record.ts';
-import { isLostUse } from '../plan/highlights.ts';
+import { isLostUse } from '../plan/forecast/highlights.ts';
 import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';

@@ -14,11 +14,11 @@
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { Answers } from '../gate/verdict.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, shownName } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
-import type { Answers } from '../ledger/gate/verdict.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { namedSuccessorIn } from '../plan-model/key-list.ts';
@@ -26,18 +26,18 @@ import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
-import { type Climb, Ladder, trialFinding } from './choose-mechanism.ts';
-import { provesCopy } from './comparisons.ts';
-import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './gate-findings.ts';
-import { provingService, stepsBefore } from './gated-steps.ts';
-import type { PreviewedCall } from './predict-call.ts';
-import { mayRun, previewArguments } from './preview-arguments.ts';
-import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './routes.ts';
-import { adoptOutputs, compareLocators, itemScope, keyScope } from './sources.ts';
-import { type PreviewContext, previewCalls } from './step-preview.ts';
-import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target-room.ts';
-import { hasTrials } from './trials.ts';
-import { lengthProblem } from './wrapping-length.ts';
+import type { PreviewedCall } from './forecast/predict-call.ts';
+import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
+import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
+import { provesCopy } from './steps/comparisons.ts';
+import { provingService, stepsBefore } from './steps/gated-steps.ts';
+import { mayRun, previewArguments } from './steps/preview-arguments.ts';
+import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
+import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
+import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
+import { hasTrials } from './wrapping/trials.ts';
+import { lengthProblem } from './wrapping/wrapping-length.ts';
 
 /** An item whose action is not decided yet. */
 export interface Draft {
@@ -303,9 +303,9 @@ async function findEarlierCopies(
     const entry = record === null ? undefined : gate.ledger.find(record);
     if (record === null || entry === undefined) return;
     if (entry.arrivals.some(({ by, kind, state }) => by.isWeak && kind !== 'successor' && state === 'holds')) {
-      const way = await gate.findWayTo(over.from, record);
-      if (way.kind === 'copy' && way.finding === 'accepted')
-        return conclude(draft, 'duplicate', `already on ${way.on.bound.settings.name}: ${way.reason}`);
+      const substitute = await gate.findSubstituteFor(over.from, record);
+      if (substitute.kind === 'copy' && substitute.finding === 'accepted')
+        return conclude(draft, 'duplicate', `already on ${substitute.on.bound.settings.name}: ${substitute.reason}`);
     }
     // `entry.arrival` is never the copy on an escrow device.
     const arrival = [entry.arrival, ...entry.arrivals].find((each) => each?.kind === 'copy' && each.state === 'holds');

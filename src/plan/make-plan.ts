@@ -4,31 +4,31 @@ import { randomBytes } from 'node:crypto';
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { OpenFolders } from '../gate/folder-pairs.ts';
+import { GroundsCounter, groundsInWords, hasGrounds } from '../gate/grounds.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import type { OpenFolders } from '../ledger/gate/folder-pairs.ts';
-import { GroundsCounter, groundsInWords, hasGrounds } from '../ledger/gate/grounds.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
-import { chosenMechanisms } from './choose-mechanism.ts';
-import { roomWarnings } from './disk-room.ts';
-import { estimate, fileEstimate } from './estimate.ts';
-import { differencesOf, factOf, isArrivalFact } from './gated-steps.ts';
-import { emptyPlanBlocks } from './missed-keys.ts';
-import { moreCanaries } from './more-canaries.ts';
-import { lateKeyWarnings, openDataWarnings } from './open-data.ts';
-import type { Pin } from './pinned-items.ts';
+import { roomWarnings } from './forecast/disk-room.ts';
+import { estimate, fileEstimate } from './forecast/estimate.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
-import { mayRun, templateReferences } from './preview-arguments.ts';
-import { trustStatementsIn, trustWarnings, unansweredIn } from './replaced-signers.ts';
-import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './routes.ts';
-import { previewContext } from './step-preview.ts';
-import { switchedOffWarnings } from './switched-off-keys.ts';
-import { type TrialMemory, Trials } from './trials.ts';
+import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
+import { trustStatementsIn, trustWarnings, unansweredIn } from './retirement/replaced-signers.ts';
+import { switchedOffWarnings } from './retirement/switched-off-keys.ts';
+import type { Pin } from './saved/pinned-items.ts';
+import { emptyPlanBlocks } from './selection/missed-keys.ts';
+import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
+import { mayRun, templateReferences } from './steps/preview-arguments.ts';
+import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './steps/routes.ts';
+import { previewContext } from './steps/step-preview.ts';
+import { chosenMechanisms } from './wrapping/choose-mechanism.ts';
+import { moreCanaries } from './wrapping/more-canaries.ts';
+import { type TrialMemory, Trials } from './wrapping/trials.ts';
 
 export interface MakePlanOptions {
   readonly playbook: Playbook;
@@ -157,7 +157,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const workingKeys =
     stated.length === 0
       ? undefined
-      : await (await import('./working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
+      : await (await import('./retirement/working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
   const unanswered = await unansweredIn(items, options, ledger);
   const notable = [
     ...notes,

@@ -7,12 +7,12 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { stepSentence } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
-import { uncomparedArrival } from './comparisons.ts';
-import { gateFindings } from './gate-findings.ts';
-import { mayRun, previewArguments } from './preview-arguments.ts';
-import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './routes.ts';
-import { type PreviewContext, previewCalls } from './step-preview.ts';
-import { placesOf, prepareProblems } from './target-room.ts';
+import { gateFindings } from './retirement/gate-findings.ts';
+import { uncomparedArrival } from './steps/comparisons.ts';
+import { mayRun, previewArguments } from './steps/preview-arguments.ts';
+import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
+import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { placesOf, prepareProblems } from './target/target-room.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];

@@ -8,18 +8,18 @@ import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.t
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
-import { EffectCounter } from './count-effects.ts';
 import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
-import { DifferenceCounter } from './differences.ts';
-import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './left-out-keys.ts';
-import { keepsNames, listedKeys } from './listed-keys.ts';
-import { withNamedSuccessors } from './named-successors.ts';
-import { namesOnTarget, withDistinctNames, withNewKeys } from './new-names.ts';
-import type { Pin } from './pinned-items.ts';
-import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './sources.ts';
-import { reasonsToSkip } from './stage-files.ts';
-import type { PreviewContext } from './step-preview.ts';
-import { withOwnIds } from './successor-ids.ts';
+import { EffectCounter } from './forecast/count-effects.ts';
+import { DifferenceCounter } from './forecast/differences.ts';
+import type { Pin } from './saved/pinned-items.ts';
+import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
+import { keepsNames, listedKeys } from './selection/listed-keys.ts';
+import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
+import { reasonsToSkip } from './selection/stage-files.ts';
+import type { PreviewContext } from './steps/step-preview.ts';
+import { withNamedSuccessors } from './target/named-successors.ts';
+import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-names.ts';
+import { withOwnIds } from './target/successor-ids.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
 export type PlanProgress = (count: number, total: number | null) => void;
@@ -223,7 +223,7 @@ async function fileCandidates(
     const whySkipped = reasonsToSkip(context, list);
     for (const file of files) skipped.push(certificates?.get(file.path)?.skip ?? (await whySkipped(file)));
   }
-  const { conversionNotes, judgeByRecord } = await import('./recorded-files.ts');
+  const { conversionNotes, judgeByRecord } = await import('./selection/recorded-files.ts');
   const own = files.filter((_, at) => skipped[at] === undefined);
   const notes = await conversionNotes(own, source, context);
   const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>

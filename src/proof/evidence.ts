@@ -9,7 +9,7 @@ import type { KeyRef } from '../keys/key-record.ts';
 import type { KnownKey } from './known-key.ts';
 import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, type Side } from './material.ts';
 
-export interface Proof {
+export interface KeyComparison {
   readonly isSame: boolean;
   readonly method: FingerprintMethod | `cross-${ChallengeKind}` | 'kcv' | 'type' | 'absence';
   /** The value with which the copy was compared, if it can be compared with that value again later. */
@@ -17,7 +17,7 @@ export interface Proof {
 }
 
 /** Null: this evidence says nothing about the keys. */
-export type Answer = Promise<Proof | null>;
+export type PendingComparison = Promise<KeyComparison | null>;
 
 type Pair = Readonly<Record<'source' | 'copy', Side>>;
 type Copy = Readonly<{ copy: Side; salt: Uint8Array }>;
@@ -25,13 +25,16 @@ type Planned = Readonly<{ planned: Fingerprint; key: KeyRef; holder: BoundDevice
 /** `missingCopy` sets `copyKcv`, so that the copy is read only once. */
 type Gated = Pair & { readonly old: KnownKey; copyKcv?: string | null };
 
-const byFingerprints = (expected: Fingerprint, actual: Fingerprint | null): Proof | null =>
+const byFingerprints = (expected: Fingerprint, actual: Fingerprint | null): KeyComparison | null =>
   actual && { isSame: sameFingerprint(expected, actual), method: actual.method };
 
-const byKcvs = (one: string | null, other: string | null): Proof | null =>
+const byKcvs = (one: string | null, other: string | null): KeyComparison | null =>
   one === null || other === null ? null : { isSame: one === other, method: 'kcv' };
 
-async function byMaterials({ bound, key }: Side, materials: AsyncIterable<Material> | readonly Material[]): Answer {
+async function byMaterials(
+  { bound, key }: Side,
+  materials: AsyncIterable<Material> | readonly Material[],
+): PendingComparison {
   for await (const material of materials) {
     const isSame = await hasMaterial(bound, key.locator, material);
     if (isSame !== null) return { isSame, method: material.fingerprint.method, material };
@@ -43,7 +46,9 @@ async function byMaterials({ bound, key }: Side, materials: AsyncIterable<Materi
  * Both keys compute a fingerprint with the first method that they share. `known` is a fingerprint that the source key
  * has already computed, so its method is tried first.
  */
-export async function freshFingerprints(facts: Pair & Copy & { readonly known: Fingerprint | null }): Answer {
+export async function freshFingerprints(
+  facts: Pair & Copy & { readonly known: Fingerprint | null },
+): PendingComparison {
   const { source, copy, salt, known } = facts;
   const all = [...(known === null ? [] : [known.method]), ...FINGERPRINT_METHODS];
   // A device may fail with a method that it does not offer.
@@ -64,28 +69,30 @@ export async function freshFingerprints(facts: Pair & Copy & { readonly known: F
  * Like `freshFingerprints`, for the gate, which compares one old key with many candidates. A candidate that is missing
  * or broken counts as different.
  */
-export const oldKeyFingerprints = ({ old, copy }: Gated): Answer => byMaterials(copy, old.materials(copy.bound));
+export const oldKeyFingerprints = ({ old, copy }: Gated): PendingComparison =>
+  byMaterials(copy, old.materials(copy.bound));
 
 /**
  * Compares the fingerprints that the plan has already read from both devices. Unequal fingerprints prove nothing,
  * because the devices may have used different methods.
  */
-export const listedFingerprints = async ({ planned, key }: Planned): Answer =>
+export const listedFingerprints = async ({ planned, key }: Planned): PendingComparison =>
   sameFingerprint(planned, key.locator.fingerprint) ? { isSame: true, method: planned.method } : null;
 
 /** Each device has computed the fingerprint of a throw-away key. */
-export const trialFingerprints = async (facts: Readonly<{ sent: Fingerprint; arrived: Fingerprint | null }>): Answer =>
-  byFingerprints(facts.sent, facts.arrived);
+export const trialFingerprints = async (
+  facts: Readonly<{ sent: Fingerprint; arrived: Fingerprint | null }>,
+): PendingComparison => byFingerprints(facts.sent, facts.arrived);
 
 /** The copy computes a fingerprint, which must equal the fingerprint that this plan has read from the source. */
-export const plannedFingerprint = async ({ planned, key, holder, salt }: Planned): Answer =>
+export const plannedFingerprint = async ({ planned, key, holder, salt }: Planned): PendingComparison =>
   byFingerprints(planned, (await holder?.device.fingerprint({ key, salt, methods: [planned.method] })) ?? null);
 
 /**
  * The copy computes a fingerprint, which must equal the fingerprint that its run has recorded. Rejects if the copy is
  * missing or broken.
  */
-export async function recordedFingerprint(facts: Copy & { readonly recorded: Fingerprint | null }): Answer {
+export async function recordedFingerprint(facts: Copy & { readonly recorded: Fingerprint | null }): PendingComparison {
   const { copy, salt, recorded } = facts;
   if (recorded === null) return null;
   const request = { key: copy.key, salt, methods: [recorded.method], byUse: true };
@@ -93,16 +100,19 @@ export async function recordedFingerprint(facts: Copy & { readonly recorded: Fin
 }
 
 /** The copy must still have the fingerprint that it had on arrival. A missing or broken copy counts as different. */
-export async function arrivalFingerprint({ copy, salt }: Copy): Answer {
+export async function arrivalFingerprint({ copy, salt }: Copy): PendingComparison {
   const { fingerprint } = copy.key.locator;
   return fingerprint && (await byMaterials(copy, [{ fingerprint, salt: Buffer.from(salt).toString('hex') }]));
 }
 
 /** Compares the copy with the fingerprints and samples that the ledger has recorded for the old key. */
-export const ledgerRecords = ({ old, copy }: Gated): Answer => byMaterials(copy, old.records(copy.bound));
+export const ledgerRecords = ({ old, copy }: Gated): PendingComparison => byMaterials(copy, old.records(copy.bound));
 
 /** A copy without fingerprints answers the challenge that was recorded before its source was switched off. */
-export async function recordedSample({ copy, sampled }: Copy & { readonly sampled: Material | undefined }): Answer {
+export async function recordedSample({
+  copy,
+  sampled,
+}: Copy & { readonly sampled: Material | undefined }): PendingComparison {
   if (sampled?.fingerprint.sample === undefined || !needsChallenge(copy.key.locator, copy.bound)) return null;
   await requirePresent({ copy });
   const proof = await byMaterials(copy, [sampled]);
@@ -110,10 +120,10 @@ export async function recordedSample({ copy, sampled }: Copy & { readonly sample
 }
 
 /** One key encrypts or wraps random data, and the other key must get that data back. */
-export const challenge = ({ source, copy }: Pair): Answer => crossCompare(source, copy);
+export const challenge = ({ source, copy }: Pair): PendingComparison => crossCompare(source, copy);
 
 /** A challenge whose data and ciphertext are kept as a sample. The step that switches the old key off records it. */
-export async function sampledChallenge({ old, source, copy }: Gated): Answer {
+export async function sampledChallenge({ old, source, copy }: Gated): PendingComparison {
   const proof = await crossCompare(source, copy);
   const { fingerprint } = old.record.locator;
   if (!proof?.isSame || fingerprint === null) return proof;
@@ -121,7 +131,11 @@ export async function sampledChallenge({ old, source, copy }: Gated): Answer {
 }
 
 /** A KCV has only 24 bits, so the caller must allow it, as a playbook does with `verify: weak`. */
-export async function kcvIfAllowed({ source, copy, mayBeWeak }: Pair & { readonly mayBeWeak: boolean }): Answer {
+export async function kcvIfAllowed({
+  source,
+  copy,
+  mayBeWeak,
+}: Pair & { readonly mayBeWeak: boolean }): PendingComparison {
   if (!mayBeWeak) return null;
   const [one, other] = await Promise.all([source.bound.device.read(source.key), copy.bound.device.read(copy.key)]);
   return byKcvs(one.kcv, other.kcv);
@@ -131,24 +145,24 @@ export async function kcvIfAllowed({ source, copy, mayBeWeak }: Pair & { readonl
  * Different KCVs prove that the keys differ. Equal KCVs are accepted only if the old key is switched off, because such
  * a key can give no stronger evidence.
  */
-export async function kcvIfSwitchedOff({ old, copyKcv = null }: Gated): Answer {
+export async function kcvIfSwitchedOff({ old, copyKcv = null }: Gated): PendingComparison {
   const proof = byKcvs(old.record.kcv, copyKcv);
   return proof?.isSame === false || old.isSwitchedOff ? proof : null;
 }
 
-export const otherType = async ({ source, copy }: Pair): Answer =>
+export const otherType = async ({ source, copy }: Pair): PendingComparison =>
   source.key.locator.type === copy.key.locator.type ? null : { isSame: false, method: 'type' };
 
-export async function missingCopy(facts: Gated): Answer {
+export async function missingCopy(facts: Gated): PendingComparison {
   const record = await readIfThere(facts.copy.bound, facts.copy.key, true);
   facts.copyKcv = record?.kcv ?? null;
   return record === null ? { isSame: false, method: 'absence' } : null;
 }
 
 /** Proves nothing, but rejects if the copy is missing. */
-export const requirePresent = ({ copy }: Pick<Copy, 'copy'>): Answer =>
+export const requirePresent = ({ copy }: Pick<Copy, 'copy'>): PendingComparison =>
   copy.bound.device.read(copy.key, { kcv: false }).then(() => null);
 
 /** Proves nothing, but uses the copy once, and rejects if it is incomplete. */
-export const requireUsable = ({ copy, salt }: Copy): Answer =>
+export const requireUsable = ({ copy, salt }: Copy): PendingComparison =>
   copy.bound.device.fingerprint({ key: copy.key, salt, methods: FINGERPRINT_METHODS }).then(() => null);

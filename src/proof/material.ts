@@ -28,7 +28,10 @@ export const hasCode = (error: unknown, code: KeyferryError['code']): boolean =>
   error instanceof KeyferryError && error.code === code;
 
 /** Returns a handler for `catch` that turns this one error into `answer`, and throws every other error again. */
-export function onCode<Answer>(code: KeyferryError['code'], answer: Answer): (error: unknown) => Promise<Answer> {
+export function onCode<PendingComparison>(
+  code: KeyferryError['code'],
+  answer: PendingComparison,
+): (error: unknown) => Promise<PendingComparison> {
   return (error) => (hasCode(error, code) ? Promise.resolve(answer) : Promise.reject(error));
 }
 

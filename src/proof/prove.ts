@@ -41,13 +41,13 @@ const EVIDENCE = {
 } as const;
 
 export type Purpose = keyof typeof EVIDENCE;
-type Row<Facts> = readonly ((facts: Facts) => by.Answer)[];
+type Row<Facts> = readonly ((facts: Facts) => by.PendingComparison)[];
 
 /** Everything that the evidence in a row needs to know. */
 export type FactsFor<For extends Purpose> = (typeof EVIDENCE)[For] extends Row<infer Facts> ? Facts : never;
 
 /** Returns null if no evidence answers. That never means "same". Rejects if a device fails. */
-export async function prove<For extends Purpose>(purpose: For, facts: FactsFor<For>): by.Answer {
+export async function prove<For extends Purpose>(purpose: For, facts: FactsFor<For>): by.PendingComparison {
   for (const evidence of EVIDENCE[purpose] as Row<FactsFor<For>>) {
     const proof = await evidence(facts);
     if (proof !== null) return proof;

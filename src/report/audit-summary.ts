@@ -1,7 +1,7 @@
 /** Answers the first questions of an auditor, at the top of the page of a whole migration. */
 import { count, quantity, time } from '../encoding/quantities.ts';
 import { namesAndMore } from '../encoding/wording.ts';
-import { groundsInWords } from '../ledger/gate/grounds.ts';
+import { groundsInWords } from '../gate/grounds.ts';
 import { EXPOSED, FOR_PEOPLE } from '../plan-model/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../standing/exposures.ts';
 import { overridesOf, type RunRecord } from '../standing/run-record.ts';

@@ -8,7 +8,7 @@ import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, locatorName } from '../keys/key-record.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRun } from '../ledger/run-facts.ts';
-import { isMissed, missedCount } from '../plan/missed-keys.ts';
+import { isMissed, missedCount } from '../plan/selection/missed-keys.ts';
 import { isEnding, readReason } from '../plan-model/causes.ts';
 import { itemName, type PlanHead } from '../plan-model/model.ts';
 import {

@@ -2,7 +2,7 @@
 
 import { currentApprovals } from '../approvals/state.ts';
 import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
-import { missedCount } from '../plan/missed-keys.ts';
+import { missedCount } from '../plan/selection/missed-keys.ts';
 import { listingJson } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import {

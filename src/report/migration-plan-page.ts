@@ -7,8 +7,8 @@
 import { count, duration, quantity, time } from '../encoding/quantities.ts';
 import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { finalSentences, notableDifferences } from '../plan/highlights.ts';
-import { wavesOf } from '../plan/read-key-list.ts';
+import { finalSentences, notableDifferences } from '../plan/forecast/highlights.ts';
+import { wavesOf } from '../plan/selection/read-key-list.ts';
 import { type MigrationPlan, mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
 import { mechanismSentences } from '../plan-model/model.ts';
 import { EXPOSED, nounOf } from '../plan-model/work.ts';

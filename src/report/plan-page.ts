@@ -6,8 +6,8 @@
 import { count, keys } from '../encoding/quantities.ts';
 import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
-import { differenceSentences } from '../plan/differences.ts';
-import { defaultPrefixSentences, finalSentences } from '../plan/highlights.ts';
+import { differenceSentences } from '../plan/forecast/differences.ts';
+import { defaultPrefixSentences, finalSentences } from '../plan/forecast/highlights.ts';
 import { isAboutOpenData } from '../plan-model/causes.ts';
 import { effectLines, effectsOfItem } from '../plan-model/effects.ts';
 import {

@@ -3,7 +3,7 @@
 import type { Adapter } from '../device/adapter.ts';
 import { builtInAction } from '../device/built-in/built-ins.ts';
 import { isRunbookKey, type RunbookCall, type RunbookKey, type RunbookLine, words } from '../device/runbook.ts';
-import { isKnown, mayRun, previewArguments, templateReferences } from '../plan/preview-arguments.ts';
+import { isKnown, mayRun, previewArguments, templateReferences } from '../plan/steps/preview-arguments.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import type { RunbookEntry } from './runbook.ts';
 

@@ -5,7 +5,7 @@
 
 import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
-import type { TrialMemory } from '../plan/trials.ts';
+import type { TrialMemory } from '../plan/wrapping/trials.ts';
 import { DEFAULT_SESSIONS, DevicePool } from './devices/device-pool.ts';
 
 export interface Caller {

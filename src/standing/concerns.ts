@@ -5,9 +5,9 @@
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { dayOf, keys } from '../encoding/quantities.ts';
+import { DAY_MS } from '../gate/waiting-time.ts';
 import { labelText, shownName } from '../keys/key-record.ts';
 import type { Opener } from '../ledger/folders.ts';
-import { DAY_MS } from '../ledger/gate/waiting-time.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { manifestsIn } from '../ledger/ledger.ts';
 import { outOfService } from '../ledger/out-of-service.ts';

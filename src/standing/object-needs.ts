@@ -9,11 +9,11 @@ import {
   canSwitchOffKeys,
   readsOnlyOwnFormat,
 } from '../device/migration-abilities.ts';
+import { isAesCipher } from '../gate/needs/unlisted-data.ts';
 import { allowedChanges, isAllowedChange } from '../keys/certificate-changes.ts';
 import { canReadData } from '../keys/key-record.ts';
 import type { Objection } from '../ledger/entry.ts';
-import { FINDINGS } from '../ledger/gate/findings.ts';
-import { isAesCipher } from '../ledger/gate/needs/unlisted-data.ts';
+import { FINDINGS } from '../ledger/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { isSigner, isTrustedDirectly } from '../ledger/trust-rule.ts';

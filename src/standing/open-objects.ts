@@ -6,7 +6,7 @@ import type { Versioned } from '../keys/key-name.ts';
 import { type Locator, shownName } from '../keys/key-record.ts';
 import { shownObject } from '../keys/other-object.ts';
 import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../ledger/entry.ts';
-import type { Finding } from '../ledger/gate/findings.ts';
+import type { Finding } from '../ledger/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import type { CheckResult, ListedObject } from '../ledger/records.ts';

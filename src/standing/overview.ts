@@ -3,7 +3,7 @@
  * command comes next. All screens and pages take these facts from here, so that they agree.
  */
 import { count, dayOf, keys, time } from '../encoding/quantities.ts';
-import { WAITING_DAYS } from '../ledger/gate/waiting-time.ts';
+import { WAITING_DAYS } from '../gate/waiting-time.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';

@@ -5,7 +5,7 @@
 
 import { isPublicObject } from '../device/adapter.ts';
 import type { KeyEntry, ObjectEntry, Outcome } from '../ledger/entry.ts';
-import { FINDINGS } from '../ledger/gate/findings.ts';
+import { FINDINGS } from '../ledger/findings.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';
 import { stepsInForce } from './retirement.ts';

@@ -1,7 +1,8 @@
 /** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
+
+import { DAY_MS } from '../gate/waiting-time.ts';
 import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
 import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
-import { DAY_MS } from '../ledger/gate/waiting-time.ts';
 import { outOfService } from '../ledger/out-of-service.ts';
 
 export type RetirementStep = 1 | 2 | 3;

@@ -4,7 +4,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RunEnding } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OwnedRun } from '../journal/owned-run.ts';
-import { type ArrivedCopy, checkPlanDevices } from '../plan/compare-inventory.ts';
+import { type ArrivedCopy, checkPlanDevices } from '../plan/saved/compare-inventory.ts';
 import { storedReason } from '../plan-model/causes.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
 import { devicesToUndo } from '../plan-model/work.ts';

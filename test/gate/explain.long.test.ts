@@ -1,8 +1,8 @@
 /** `check --explain` shows each need of one object, and changes nothing about the result of the check. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { NEED_NAMES } from '../../src/gate/needs.ts';
 import { openSession } from '../../src/index.ts';
-import { NEED_NAMES } from '../../src/ledger/gate/needs.ts';
 import type { CheckDocument } from '../../src/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, screenOf, withListedFiles } from '../support/files/listed-data.ts';

@@ -4,17 +4,17 @@
  */
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { met, notConcerned } from '../../src/ledger/gate/answers.ts';
-import type { Going } from '../../src/ledger/gate/going.ts';
-import { NEED_NAMES, NEEDS } from '../../src/ledger/gate/needs.ts';
-import type { QuestionKind } from '../../src/ledger/gate/questions.ts';
-import type { Verdict } from '../../src/ledger/gate/verdict.ts';
+import { met, notConcerned } from '../../src/gate/answers.ts';
+import type { ObjectAtRisk } from '../../src/gate/at-risk.ts';
+import { NEED_NAMES, NEEDS } from '../../src/gate/needs.ts';
+import type { QuestionKind } from '../../src/gate/questions.ts';
+import type { Verdict } from '../../src/gate/verdict.ts';
 import { everyNth } from '../support/runner/sizes.ts';
 import { questionOf, withGate } from './open-gate.ts';
 import { OPEN_NEEDS, type OpenNeed } from './open-needs.ts';
 
 const MUTATIONS = [
-  async ({ stays }: Going) => met(stays.statement('all is well, says nobody')),
+  async ({ stays }: ObjectAtRisk) => met(stays.statement('all is well, says nobody')),
   async () => notConcerned('no-substitute'),
 ];
 

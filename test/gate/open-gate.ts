@@ -1,9 +1,9 @@
 /** Opens the gate over the devices of a fixture, and builds each kind of question about one old key. */
 import { join } from 'node:path';
+import { Gate } from '../../src/gate/gate.ts';
+import type { KeyQuestion, Question, QuestionKind } from '../../src/gate/questions.ts';
 import { FINGERPRINT_METHODS } from '../../src/keys/fingerprint.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
-import { Gate } from '../../src/ledger/gate/gate.ts';
-import type { KeyQuestion, Question, QuestionKind } from '../../src/ledger/gate/questions.ts';
 import { withCaller } from '../../src/library/library-caller.ts';
 import { saltBytes } from '../../src/proof/material.ts';
 import { deviceOpener, openDevices } from '../../src/session/devices/open-devices.ts';

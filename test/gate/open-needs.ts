@@ -3,8 +3,8 @@
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
-import type { NeedName } from '../../src/ledger/gate/needs.ts';
-import type { QuestionKind } from '../../src/ledger/gate/questions.ts';
+import type { NeedName } from '../../src/gate/needs.ts';
+import type { QuestionKind } from '../../src/gate/questions.ts';
 import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
 import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';

@@ -8,7 +8,7 @@ import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { KeyRecord } from '../../src/keys/key-record.ts';
-import { keyRefOf } from '../../src/plan/sources.ts';
+import { keyRefOf } from '../../src/plan/selection/sources.ts';
 import { readRunRecord } from '../../src/standing/run-record.ts';
 import { expectUntouched } from '../support/engine/engine-end-state.ts';
 import {

@@ -14,8 +14,8 @@ export interface PlantedFault {
 
 export const UNREADABLE_FILE = /^loss: No (key reads any version|manifest and key read)/;
 
-const NEEDS = 'ledger/gate/needs';
-const OLD_KEY = 'ledger/gate/old-key.js';
+const NEEDS = 'gate/needs';
+const OLD_KEY = 'gate/old-key.js';
 
 /** Puts statements at the beginning of the function with this head. */
 export const atStartOf = (file: string, head: string, statements: string): Replacement => [
@@ -55,7 +55,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a rollback puts back a file whose key is destroyed',
     replacements: [
-      atStartOf('ledger/gate/original-file.js', 'function readerOfOriginal(file)', "return notConcerned('no-result');"),
+      atStartOf('gate/original-file.js', 'function readerOfOriginal(file)', "return notConcerned('no-result');"),
     ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 7, steps: ['rollback commit-data'] },
     violation: UNREADABLE_FILE,
@@ -98,7 +98,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'closing a handover deletes the key pair of a backup',
-    replacements: [['ledger/gate/folder-pairs.js', 'path !== undefined || folders.opensBackup(locator)', 'false']],
+    replacements: [['gate/folder-pairs.js', 'path !== undefined || folders.opensBackup(locator)', 'false']],
     sequence: { theme: 'backup', victim: 'hmac', start: 2, steps: ['run handover-4-close'] },
     violation: /^loss: The backup has lost a key/,
   },
@@ -155,7 +155,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the gate refuses everything',
-    replacements: [[`${NEEDS}/key-itself.js`, "way.kind !== 'none'", 'false']],
+    replacements: [[`${NEEDS}/key-itself.js`, "substitute.kind !== 'none'", 'false']],
     sequence: { theme: 'move', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },

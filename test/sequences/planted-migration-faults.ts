@@ -5,14 +5,18 @@ import { atStartOf, type PlantedFault, UNREADABLE_FILE } from './planted-faults.
 import { MIGRATE_ALL } from './themes.ts';
 
 const LEDGER = 'ledger/ledger.js';
-const IMPORTS = 'ledger/gate/service-imports.js';
-const APPLICATIONS = 'ledger/gate/needs/applications.js';
+const IMPORTS = 'gate/service-imports.js';
+const APPLICATIONS = 'gate/needs/applications.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
-const NO_TRIAL = atStartOf('ledger/gate/copy-trials.js', 'async #opens(copy, trial)', 'return true;');
-const NO_UNTRIED_FILES = atStartOf('ledger/gate/listed-data.js', 'async #findUntried(serial)', 'return [];');
-const NO_NEW_NAMES = atStartOf('plan/new-names.js', 'async function withNewKeys(files, context)', 'return files;');
+const NO_TRIAL = atStartOf('gate/copy-trials.js', 'async #opens(copy, trial)', 'return true;');
+const NO_UNTRIED_FILES = atStartOf('gate/listed-data.js', 'async #findUntried(serial)', 'return [];');
+const NO_NEW_NAMES = atStartOf(
+  'plan/target/new-names.js',
+  'async function withNewKeys(files, context)',
+  'return files;',
+);
 const NO_MOVED_MANIFEST: Replacement = [
   'session/project/read-ledger.js',
   'job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files))',
@@ -52,7 +56,7 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
     name: 'a signed run destroys a key that has entered the list leave since',
     replacements: [
       atStartOf(
-        'ledger/gate/withdrawn.js',
+        'gate/withdrawn.js',
         'function whyWithdrawn(ledger, { migration, key, listing, signed })',
         'return null;',
       ),
@@ -82,7 +86,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a KEK is retired although its copy in Vault cannot unwrap',
-    replacements: [['ledger/gate/weakness.js', 'copy.attributes[use] !== true', 'false']],
+    replacements: [['gate/weakness.js', 'copy.attributes[use] !== true', 'false']],
     sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
     violation: /^loss: payments-kek was [\w ]+, although no copy can (un)?wrap/,
   },
@@ -113,7 +117,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   {
     name: "migrate takes a stranger's key for the successor",
     // Without the second replacement, the data stage still asks for a recorded successor.
-    replacements: [['plan/namesakes.js', 'const taken =', 'return own; const taken ='], NO_NEW_NAMES],
+    replacements: [['plan/target/namesakes.js', 'const taken =', 'return own; const taken ='], NO_NEW_NAMES],
     sequence: { theme: 'files', victim: 'fixed-aes', start: 0, steps: ['replace target exportable', MIGRATE_ALL] },
     violation: /^loss: A stranger's key reads/,
   },
@@ -129,7 +133,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     replacements: [
       NO_MOVED_MANIFEST,
       NO_MANIFEST,
-      ['ledger/gate/files-by-record.js', 'ledger.migrations.flatMap(manifestsIn)', '[]'],
+      ['gate/files-by-record.js', 'ledger.migrations.flatMap(manifestsIn)', '[]'],
     ],
     sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['project copy', 'write invoice old', 'check'] },
     violation: /^false-clearance: Only the old device reads[^\n]*\n[\s\S]*^project copy\n(?:.*\n)*write \w+ old/m,
@@ -142,7 +146,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'an older state directory accepts a copy that only decrypts',
-    replacements: [['ledger/gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false']],
+    replacements: [['gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false']],
     sequence: {
       theme: 'move',
       victim: 'aes',

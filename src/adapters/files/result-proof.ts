@@ -41,9 +41,9 @@ interface ProofOptions {
 }
 
 /** `method` is a fingerprint method, or another kind of evidence such as `gcm-tag`. */
-type Proof = Omit<FileVerification, 'result'>;
+type ContentCheck = Omit<FileVerification, 'result'>;
 
-const strong = (method: string): Proof => ({ method, strength: 'strong' });
+const strong = (method: string): ContentCheck => ({ method, strength: 'strong' });
 
 /**
  * Returns null if the file, as applications will use it from now on, can be read with the new key that is on its device
@@ -64,7 +64,7 @@ export async function proveResult(
   path: string,
   devices: OpenDevices,
   { sha256 = '', isThorough = false, current }: ProofOptions = {},
-): Promise<Proof> {
+): Promise<ContentCheck> {
   const { state, record } = current ?? (await stateOf(path));
   if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
   if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
@@ -284,7 +284,11 @@ function sharedFingerprint(
 }
 
 /** Compares the content of both files. If the old key cannot decrypt, returns the strongest remaining proof. */
-async function proveContent(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
+async function proveContent(
+  result: EncryptedFile,
+  old: EncryptedFile | null,
+  sha256: string,
+): Promise<ContentCheck | null> {
   const content = await digestOf(result);
   // The old key may be retired, deleted or replaced.
   const expected = old === null ? null : await digestOf(old).catch(nullForItem);
@@ -330,7 +334,11 @@ function digestOf({ path, encryption, key, device }: EncryptedFile): Promise<Con
 }
 
 /** Both devices unwrap the data key and compute its fingerprint, so the key never appears in plaintext. */
-async function proveDataKey(result: EncryptedFile, old: EncryptedFile | null, sha256: string): Promise<Proof | null> {
+async function proveDataKey(
+  result: EncryptedFile,
+  old: EncryptedFile | null,
+  sha256: string,
+): Promise<ContentCheck | null> {
   const { algorithm } = result.encryption;
   const isAuthenticated = dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
   const before = isAuthenticated || old === null ? null : await openInside(old, null, '').catch(nullForItem);

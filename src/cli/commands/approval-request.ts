@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { writeStatement } from '../../approvals/statement.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { requestSignatures } from '../../migration/plan-signatures.ts';
-import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { planToSign } from '../../session/project/plan-to-sign.ts';
 import { requestApprovals } from '../../session/runs/request-approvals.ts';

@@ -2,7 +2,7 @@
 
 import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { signPlan } from '../../migration/plan-signatures.ts';
-import { namedMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { migrationOf, type PlanHead } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import { findRun } from '../../session/project/find-run.ts';

@@ -5,7 +5,7 @@ import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts
 import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { factOf } from '../../plan/gated-steps.ts';
+import { factOf } from '../../plan/steps/gated-steps.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeShape, nameType } from '../../schema/describe-shape.ts';
 import { nearest } from '../../schema/nearest.ts';

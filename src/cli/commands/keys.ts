@@ -4,7 +4,7 @@
  */
 
 import type { KeyRecord } from '../../keys/key-record.ts';
-import { compareLocators, keyScope } from '../../plan/sources.ts';
+import { compareLocators, keyScope } from '../../plan/selection/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { compileKeyCondition } from '../../playbook/condition.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';

@@ -1,7 +1,7 @@
 /** The command `migrate` shows one short plan, asks once, and says what the migration waits for. */
 
 import { quantity } from '../../encoding/quantities.ts';
-import { type Attendant, type MigrateOptions, migrate as migrateKeys } from '../../migration/migrate.ts';
+import { type MigrateOptions, type MigrationCallbacks, migrate as migrateKeys } from '../../migration/migrate.ts';
 import type { MigrationResult } from '../../migration/result.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
 import { withCarried } from '../../report/open-work-json.ts';
@@ -18,7 +18,7 @@ export async function attended(
   shell: Shell,
   options: Options,
   question: (plan: MigrationDocument) => string,
-  work: (attendant: Attendant) => Promise<MigrationResult>,
+  work: (callbacks: MigrationCallbacks) => Promise<MigrationResult>,
 ): Promise<MigrationResult> {
   const screen = createScreen(shell.io);
   let shownPlan: MigrationDocument | undefined;
@@ -67,7 +67,7 @@ export async function migrate(
     shell,
     options,
     () => 'Go ahead?',
-    (attendant) => migrateKeys(shell, options, attendant),
+    (callbacks) => migrateKeys(shell, options, callbacks),
   );
   return exitCode;
 }

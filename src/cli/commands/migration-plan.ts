@@ -3,7 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
 import { planDocument } from '../../migration/plan-draft.ts';
-import { readMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import type { MigrationPlan } from '../../plan-model/migration-plan.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
 import { objectLines } from '../../report/migration-plan-lines.ts';
@@ -26,8 +26,8 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
   // With a format, `out` names the page.
   const out = options.format === undefined ? options.out : undefined;
   const screen = createScreen(shell.io);
-  const attendant = { follow: followingStage(shell, options) };
-  const { document, exitCode, standing, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, attendant);
+  const callbacks = { follow: followingStage(shell, options) };
+  const { document, exitCode, standing, plan } = await migrate(shell, { ...options, out, wantsPlan: true }, callbacks);
   if (plan === undefined) throw new Error('migrate has made no plan');
   // Only a plan in a file can be run, so no other has a digest that people could rely on.
   await show(screen, plan, out === undefined ? { ...document, digest: undefined } : document, options);

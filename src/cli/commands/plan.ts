@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { quoted, quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/plan-file.ts';
+import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/saved/plan-file.ts';
 import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import { readPlaybook } from '../../session/project/named-playbook.ts';
 import { saysMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';

@@ -32,6 +32,6 @@ export async function retire(
   const step = given.step === undefined ? undefined : (Number(given.step) as RetirementStep);
   // Nobody could agree to the next step, so the command only shows it.
   const options = { ...given, step, dryRun: given.dryRun || (step === undefined && !canAsk(shell.io)) };
-  const { exitCode } = await attended(shell, options, questionOf, (attendant) => retireKeys(shell, options, attendant));
+  const { exitCode } = await attended(shell, options, questionOf, (callbacks) => retireKeys(shell, options, callbacks));
   return exitCode;
 }

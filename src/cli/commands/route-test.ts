@@ -3,7 +3,7 @@
 import { triesRoutes } from '../../device/abilities.ts';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { testRoute } from '../../plan/route-test.ts';
+import { testRoute } from '../../plan/wrapping/route-test.ts';
 import { PAGE_START } from '../../report/page.ts';
 import { deviceOpener, openDevices } from '../../session/devices/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';

@@ -4,8 +4,8 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { remainingPlan } from '../../plan/compare-inventory.ts';
-import { isPlanFile } from '../../plan/plan-file.ts';
+import { remainingPlan } from '../../plan/saved/compare-inventory.ts';
+import { isPlanFile } from '../../plan/saved/plan-file.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { nounOf, onlyHereText, verbsOf, workOf } from '../../plan-model/work.ts';
 import { namedPlaybook } from '../../session/package-files.ts';

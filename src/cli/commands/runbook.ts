@@ -1,7 +1,7 @@
 /** The command `runbook`: writes a plan as commands of the vendors' tools. It needs only the plan file. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readPlanFile } from '../../plan/plan-file.ts';
+import { readPlanFile } from '../../plan/saved/plan-file.ts';
 import { partScript } from '../../runbook/console-script.ts';
 import { runbookText } from '../../runbook/markdown.ts';
 import type { Runbook, RunbookPart } from '../../runbook/runbook.ts';

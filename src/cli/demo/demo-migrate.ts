@@ -4,7 +4,7 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type Attendant, type MigrateOptions, migrate } from '../../migration/migrate.ts';
+import { type MigrateOptions, type MigrationCallbacks, migrate } from '../../migration/migrate.ts';
 import type { MigrationResult } from '../../migration/result.ts';
 import type { MigrationDocument } from '../../report/documents.ts';
 import { MIGRATION_FILE } from '../../session/project/starter.ts';
@@ -72,8 +72,8 @@ async function runMigrate(demo: Demo, command: Command): Promise<MigrationDocume
   if (allowPlaintext) words.push('--allow-plaintext');
   if (cutOver) words.push('--cut-over');
   await demo.guide.keyferry(words.join(' '));
-  const attendant: Attendant = { follow: following(demo, interruptAfter) };
-  const result = await migrate(demo.shell, { ...demo.options, dryRun, allowPlaintext, cutOver }, attendant);
+  const callbacks: MigrationCallbacks = { follow: following(demo, interruptAfter) };
+  const result = await migrate(demo.shell, { ...demo.options, dryRun, allowPlaintext, cutOver }, callbacks);
   if (result.document.state === 'blocked') await stopBlocked(demo, result);
   return result.document;
 }

@@ -1,8 +1,8 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
-import { FINDINGS, type Finding } from '../../ledger/gate/findings.ts';
-import { groundsInWords } from '../../ledger/gate/grounds.ts';
+import { groundsInWords } from '../../gate/grounds.ts';
+import { FINDINGS, type Finding } from '../../ledger/findings.ts';
 import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';

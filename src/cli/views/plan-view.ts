@@ -8,15 +8,15 @@ import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { differenceSentences } from '../../plan/differences.ts';
+import { differenceSentences } from '../../plan/forecast/differences.ts';
 import {
   declaredInputs,
   defaultPrefixSentences,
   finalSentences,
   notableDifferences,
   notableNotes,
-} from '../../plan/highlights.ts';
-import { asksForAll } from '../../plan/missed-keys.ts';
+} from '../../plan/forecast/highlights.ts';
+import { asksForAll } from '../../plan/selection/missed-keys.ts';
 import { isAboutHalves } from '../../plan-model/causes.ts';
 import { effectLines, effectsOfItem } from '../../plan-model/effects.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';

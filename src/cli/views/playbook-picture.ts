@@ -2,7 +2,7 @@
  * Draws a playbook as an SVG picture for `graph --format svg`: one column for each device, one box for each step, in
  * the order in which they run. A key moves from left to right.
  */
-import { deletesOnlyTemporaryObjects } from '../../plan/routes.ts';
+import { deletesOnlyTemporaryObjects } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { html, type Markup } from '../../report/markup.ts';
 

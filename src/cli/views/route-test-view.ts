@@ -4,7 +4,7 @@ import type { BoundDevice } from '../../device/adapter.ts';
 import { time } from '../../encoding/quantities.ts';
 import type { Trial } from '../../keys/trial.ts';
 import { weakPartsOf } from '../../keys/wrap-mechanism.ts';
-import type { KindResult } from '../../plan/route-test.ts';
+import type { KindResult } from '../../plan/wrapping/route-test.ts';
 import { obstacleInWords } from '../../plan-model/trial-sentences.ts';
 import { html } from '../../report/markup.ts';
 import { PAGE_START, pageHead, table } from '../../report/page.ts';

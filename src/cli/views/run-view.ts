@@ -1,7 +1,7 @@
 /** Shows the progress of a run and its result. */
 
 import { count, duration, quantity } from '../../encoding/quantities.ts';
-import { missedCount } from '../../plan/missed-keys.ts';
+import { missedCount } from '../../plan/selection/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { isEscrow, stageOf } from '../../plan-model/model.ts';

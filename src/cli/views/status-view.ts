@@ -6,7 +6,7 @@ import { serialText } from '../../device/serial-numbers.ts';
 import { count, duration, quantity, time } from '../../encoding/quantities.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
-import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
+import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
 import { readReason } from '../../plan-model/causes.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { itemJson, progressJson, statusJson } from '../../report/json.ts';

@@ -12,6 +12,11 @@ import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { isPretence, pretenceOf } from '../../gate/find-substitute.ts';
+import type { OpenFolders } from '../../gate/folder-pairs.ts';
+import { Gate } from '../../gate/gate.ts';
+import { GroundsCounter } from '../../gate/grounds.ts';
+import { type Answers, statementBehind, type Verdict } from '../../gate/verdict.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
@@ -19,20 +24,15 @@ import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
 import { viewOf } from '../../ledger/entry.ts';
+import { FINDINGS } from '../../ledger/findings.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
-import { FINDINGS } from '../../ledger/gate/findings.ts';
-import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
-import { Gate } from '../../ledger/gate/gate.ts';
-import { GroundsCounter } from '../../ledger/gate/grounds.ts';
-import { isPretence, pretenceOf } from '../../ledger/gate/other-ways.ts';
-import { type Answers, statementBehind, type Verdict } from '../../ledger/gate/verdict.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
 import { hasRemovedStatement } from '../../ledger/out-of-service.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { compareLocators } from '../../plan/sources.ts';
+import { compareLocators } from '../../plan/selection/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { refOn, saltBytes } from '../../proof/material.ts';
@@ -125,7 +125,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
       if (object.digest !== null) elsewhere.set(contentOf(object), other);
   // The issuers of a moved key stand alone once that key is destroyed.
   const hasIssuers = lone.some((object) => object.kind === 'certificate' && !elsewhere.has(contentOf(object)));
-  const job = hasIssuers ? await import('../../ledger/gate/certificate-folder.ts') : undefined;
+  const job = hasIssuers ? await import('../../gate/certificate-folder.ts') : undefined;
   const fileOf = await job?.keptCertificates(ledger.choicesOf(serial));
   const judgeObject = (object: OtherObject) =>
     check.judgeObject(object, elsewhere.get(contentOf(object)), fileOf?.(object));
@@ -211,7 +211,9 @@ async function usageNotes(
   if (!logsUse(old.device)) return [];
   const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
   const stated = keys.filter((key) => ledger.find(key)?.unused?.isWithdrawn === false);
-  return stated.length === 0 ? [] : await (await import('../../plan/working-keys.ts')).logNotes(old, stated, ledger);
+  return stated.length === 0
+    ? []
+    : await (await import('../../plan/retirement/working-keys.ts')).logNotes(old, stated, ledger);
 }
 
 async function requestNotes(
@@ -224,7 +226,7 @@ async function requestNotes(
     return entry?.hasRequest ? entry : [];
   });
   if (keys.length === 0) return [];
-  return await (await import('../../ledger/unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
+  return await (await import('../../gate/unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
 }
 
 /** A key service has the same AES key, but decrypts only what it has encrypted itself. */

@@ -8,7 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
 import { type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { whyNoStatement } from '../../keys/statement.ts';
-import { isCleared } from '../../ledger/gate/findings.ts';
+import { isCleared } from '../../ledger/findings.ts';
 import { readLeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { writeRecord } from '../../ledger/records.ts';

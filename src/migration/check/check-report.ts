@@ -2,12 +2,12 @@
 
 import { count, keys } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
+import { groundsInWords } from '../../gate/grounds.ts';
 import { usersIn } from '../../keys/allowed-losses.ts';
 import { labelText, shownLabel, shownName } from '../../keys/key-record.ts';
 import { shownObject } from '../../keys/other-object.ts';
 import type { Decision } from '../../ledger/entry.ts';
-import { FINDINGS, type Finding, isCleared } from '../../ledger/gate/findings.ts';
-import { groundsInWords } from '../../ledger/gate/grounds.ts';
+import { FINDINGS, type Finding, isCleared } from '../../ledger/findings.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../../ledger/records.ts';
 import { groupBy } from '../../lists-by-key.ts';

@@ -1,8 +1,8 @@
 /** Puts the answers of the gate about one object into words, for `check --explain`. */
-import { type Answer, CAUSES } from '../../ledger/gate/answers.ts';
-import { FINDINGS, type Finding } from '../../ledger/gate/findings.ts';
-import { NEED_NAMES, NEEDS } from '../../ledger/gate/needs.ts';
-import type { Answers } from '../../ledger/gate/verdict.ts';
+import { type Answer, CAUSES } from '../../gate/answers.ts';
+import { NEED_NAMES, NEEDS } from '../../gate/needs.ts';
+import type { Answers } from '../../gate/verdict.ts';
+import { FINDINGS, type Finding } from '../../ledger/findings.ts';
 import type { CheckResult, ListedObject } from '../../ledger/records.ts';
 import type { ExplainedNeed, ExplainedObject } from '../../report/documents.ts';
 import { checkRow, type LostUses } from './check-report.ts';

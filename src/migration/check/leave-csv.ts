@@ -1,6 +1,6 @@
 /** Writes the open objects of a check as a list for `leave`. It counts only after people have filled it in. */
 import { labelText } from '../../keys/key-record.ts';
-import { isCleared } from '../../ledger/gate/findings.ts';
+import { isCleared } from '../../ledger/findings.ts';
 import type { CheckResult, ListedObject } from '../../ledger/records.ts';
 import { csvCell } from '../../report/csv.ts';
 import { checkRow } from './check-report.ts';

@@ -4,7 +4,7 @@
  */
 import { count, keys, time } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { groundsInWords } from '../../ledger/gate/grounds.ts';
+import { groundsInWords } from '../../gate/grounds.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
 import { type AllRuns, allRunsCsv } from '../../report/all-runs.ts';
 import { allRunsPage } from '../../report/all-runs-page.ts';

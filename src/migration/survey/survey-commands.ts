@@ -3,7 +3,7 @@
  * be copied.
  */
 import { quoted } from '../../encoding/shell-word.ts';
-import { labelBeginnings } from '../../plan/left-out-keys.ts';
+import { labelBeginnings } from '../../plan/selection/left-out-keys.ts';
 import type { InputSpec, Playbook } from '../../playbook/model.ts';
 import { STAGES } from '../../playbook/stages.ts';
 import { editedCopies, readPlaybook } from '../../session/project/named-playbook.ts';

@@ -4,9 +4,9 @@
  */
 import type { BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { canOpenFolders, keysOn, type OpenFolders, opens } from '../../gate/folder-pairs.ts';
 import { type KeyRecord, readable } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
-import { canOpenFolders, keysOn, type OpenFolders, opens } from '../../ledger/gate/folder-pairs.ts';
 import { Ledger } from '../../ledger/ledger.ts';
 import { addFolders } from '../../ledger/run-facts.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';

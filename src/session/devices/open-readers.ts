@@ -2,7 +2,7 @@
  * Opens the devices under whose keys a later migration has put the files of an old device. The gate tries these files
  * there, and looks for no copies on them.
  */
-import { isPretence } from '../../ledger/gate/other-ways.ts';
+import { isPretence } from '../../gate/find-substitute.ts';
 import type { Caller } from '../caller.ts';
 import { loadFileJob } from '../project/file-job.ts';
 import type { OpenedDevices } from './open-devices.ts';

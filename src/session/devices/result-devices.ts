@@ -6,7 +6,7 @@
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError, orNull } from '../../errors/or-error.ts';
-import { itemFiles } from '../../plan/sources.ts';
+import { itemFiles } from '../../plan/selection/sources.ts';
 import type { Json, Playbook } from '../../playbook/model.ts';
 import type { Caller } from '../caller.ts';
 import { type OpenDevice, type OpenedDevices, openDevices } from './open-devices.ts';

@@ -8,7 +8,7 @@ import { loadFiles } from './registry.ts';
 
 type FileJob = { readonly files: FilesAdapter } & typeof import('../../ledger/manifest-rows.ts') &
   typeof import('../../ledger/moved-manifest.ts') &
-  Pick<typeof import('../../ledger/gate/files-by-record.ts'), 'laterSerials'>;
+  Pick<typeof import('../../gate/files-by-record.ts'), 'laterSerials'>;
 
 /**
  * Rejects with the error of Node.js, which commands report as `package-unloadable`. It must not become a KeyferryError
@@ -19,9 +19,9 @@ export async function loadFileJob(): Promise<FileJob> {
     loadFiles(),
     import('../../ledger/manifest-rows.ts'),
     import('../../ledger/moved-manifest.ts'),
-    import('../../ledger/gate/files-by-record.ts'),
+    import('../../gate/files-by-record.ts'),
     // The gate imports this module during a run, when the package may have been replaced.
-    import('../../ledger/gate/listed-data.ts'),
+    import('../../gate/listed-data.ts'),
   ]);
   return { files, ...rows, ...moved, laterSerials };
 }

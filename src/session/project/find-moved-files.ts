@@ -5,7 +5,7 @@ import { MovedFiles } from '../../device/built-in/moved-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Journal } from '../../journal/journal.ts';
 import { isInside, movedManifest, placeToday, projectOf } from '../../ledger/moved-manifest.ts';
-import { templateValue } from '../../plan/preview-arguments.ts';
+import { templateValue } from '../../plan/steps/preview-arguments.ts';
 import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { FileNames, listedPath } from '../../storage/file-names.ts';

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { canonicalJson } from '../../encoding/canonical-json.ts';
 import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isMigrationPlan, isPlanFile } from '../../plan/plan-file.ts';
+import { isMigrationPlan, isPlanFile } from '../../plan/saved/plan-file.ts';
 import { unusedFileNotes } from '../../plan-model/model.ts';
 import { actionsIn } from '../../playbook/actions.ts';
 import type { Json, Playbook } from '../../playbook/model.ts';

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError } from '../../errors/or-error.ts';
-import { readMigrationPlan } from '../../plan/migration-plan-file.ts';
+import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { runsIn } from './find-run.ts';
 import { recordOf } from './read-run.ts';

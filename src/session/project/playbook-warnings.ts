@@ -1,7 +1,7 @@
 /** Collects the likely mistakes of a valid playbook, for `keyferry validate`. */
 import type { Diagnostic } from '../../errors/diagnostic.ts';
 import { Problems } from '../../errors/problems.ts';
-import { warnOfSteps } from '../../plan/suspect-steps.ts';
+import { warnOfSteps } from '../../plan/steps/suspect-steps.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { warnOfTexts } from '../../playbook/suspect-texts.ts';
 import { namedPlaybook } from '../package-files.ts';

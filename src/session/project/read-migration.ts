@@ -15,7 +15,7 @@ import type { Choices, CurrentMigration } from '../../ledger/current-migration.t
 import { readLeaveList } from '../../ledger/leave-list.ts';
 import { asStatement, consentIn } from '../../ledger/run-facts.ts';
 import { trustFinder } from '../../ledger/trust-statements.ts';
-import { rowFinder } from '../../plan/listed-keys.ts';
+import { rowFinder } from '../../plan/selection/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { openHome } from '../../storage/home.ts';
 import { readNamedFile, readRegularFile } from '../../storage/read-file.ts';
@@ -290,7 +290,7 @@ async function readRows(
   path: string,
   sheet: string | undefined,
 ): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[] }> {
-  const { readKeyList, wavesOf } = await import('../../plan/read-key-list.ts');
+  const { readKeyList, wavesOf } = await import('../../plan/selection/read-key-list.ts');
   const list = await readKeyList(path, { sheet });
   return { rowOf: rowFinder(list), waves: wavesOf(list.rows) };
 }

@@ -3,7 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { StoredItem } from '../../journal/journal.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
-import { checkPlanDevices } from '../../plan/compare-inventory.ts';
+import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { nounOf, type Work, workOf } from '../../plan-model/work.ts';
 import type { Playbook } from '../../playbook/model.ts';

@@ -6,11 +6,11 @@
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ClaimMark } from '../../journal/device-claims.ts';
-import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/compare-inventory.ts';
 import { makePlan } from '../../plan/make-plan.ts';
-import type { Pin } from '../../plan/pinned-items.ts';
-import { isPlanFile, readPlanFile } from '../../plan/plan-file.ts';
 import type { Limits } from '../../plan/plan-items.ts';
+import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/compare-inventory.ts';
+import type { Pin } from '../../plan/saved/pinned-items.ts';
+import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import type { Plan } from '../../plan-model/model.ts';
 import { type PlanHead, releaseItems } from '../../plan-model/model.ts';
@@ -33,7 +33,8 @@ export interface ListOptions {
 }
 
 export async function keyListOf({ keys, sheet, wave }: ListOptions): Promise<KeyList | undefined> {
-  if (keys !== undefined) return await (await import('../../plan/read-key-list.ts')).readKeyList(keys, { sheet, wave });
+  if (keys !== undefined)
+    return await (await import('../../plan/selection/read-key-list.ts')).readKeyList(keys, { sheet, wave });
   if (wave !== undefined) throw new KeyferryError('usage', 'A wave is part of a list of keys, and no list was named.');
   if (sheet !== undefined)
     throw new KeyferryError('usage', 'A sheet is part of a list of keys, and no list was named.');

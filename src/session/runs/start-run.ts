@@ -3,7 +3,7 @@
 import { relative, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { openRunStore } from '../../journal/run-store.ts';
-import type { InventoryComparison } from '../../plan/compare-inventory.ts';
+import type { InventoryComparison } from '../../plan/saved/compare-inventory.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { type Plan, releaseItems } from '../../plan-model/model.ts';
 import { exposureOf, nounOf } from '../../plan-model/work.ts';

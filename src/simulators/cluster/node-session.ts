@@ -66,7 +66,7 @@ export interface OpenSession {
 }
 
 /** The state that one call works on. In `#change`, it is a draft that can be modified. */
-export interface Scene {
+export interface CallState {
   readonly record: ClusterRecord;
   readonly node: NodeRecord;
   readonly me: UserRecord;
@@ -156,10 +156,10 @@ export class OpenNodeSession implements NodeSession {
   }
 
   syncKey(handle: number, toNode: number): void {
-    this.#change((scene) => {
-      const { record, node, me } = scene;
+    this.#change((callState) => {
+      const { record, node, me } = callState;
       requireUserType(me, [...OFFICERS, 'CU']);
-      const key = me.type === 'CU' ? this.#ownKey(scene, handle) : this.#core.keys.find(record, node, handle);
+      const key = me.type === 'CU' ? this.#ownKey(callState, handle) : this.#core.keys.find(record, node, handle);
       copyKey(record, { from: node, to: upNode(record, toNode) }, me, key);
     });
   }
@@ -186,14 +186,14 @@ export class OpenNodeSession implements NodeSession {
   }
 
   keyInfo(handle: number): HsmKeyInfo {
-    return this.#look((scene) => {
-      const key = this.#usableKey(scene, handle);
+    return this.#look((callState) => {
+      const key = this.#usableKey(callState, handle);
       const owner = ownerOf(key) ?? 0;
       const quorums = quorumOf(key);
       return {
         handle,
         owner,
-        sharedWith: sharedWith(scene.node, handle),
+        sharedWith: sharedWith(callState.node, handle),
         isSession: key.session !== 0,
         quorum: Math.max(quorums.manage, quorums.use),
         quorums,
@@ -202,9 +202,9 @@ export class OpenNodeSession implements NodeSession {
   }
 
   share(handle: number, userId: number, isShared: boolean): void {
-    this.#change((scene) => {
-      const { node, me } = scene;
-      const key = this.#ownKey(scene, handle);
+    this.#change((callState) => {
+      const { node, me } = callState;
+      const key = this.#ownKey(callState, handle);
       if (isPublic(key))
         throw new HsmRefusal('key-public', null, 'a public key needs no sharing, because every crypto user may use it');
       if (key.session !== 0) throw new HsmRefusal('key-of-session', null, 'a session key cannot be shared');
@@ -220,30 +220,31 @@ export class OpenNodeSession implements NodeSession {
   }
 
   getAttribute(handle: number, attribute: number): Uint8Array {
-    return this.#look((scene) => readKeyAttribute(scene.node, this.#usableKey(scene, handle), attribute));
+    return this.#look((callState) => readKeyAttribute(callState.node, this.#usableKey(callState, handle), attribute));
   }
 
   setAttribute(handle: number, attribute: number, value: Uint8Array): void {
-    this.#change((scene) => {
-      const { record, node, me } = scene;
+    this.#change((callState) => {
+      const { record, node, me } = callState;
       if (attribute === CKA.TRUSTED) requireUserType(me, OFFICERS);
-      const key = attribute === CKA.TRUSTED ? this.#core.keys.find(record, node, handle) : this.#ownKey(scene, handle);
+      const key =
+        attribute === CKA.TRUSTED ? this.#core.keys.find(record, node, handle) : this.#ownKey(callState, handle);
       if (key.session !== 0) throw new HsmRefusal('key-of-session', null, 'a session key cannot be changed');
       // CKA_TRUSTED is set by officers and needs no approval of the key's users.
       if (attribute !== CKA.TRUSTED) spendKeyApproval(node, key, this.#keySpending(me));
-      writeKeyAttribute(scene, key, attribute, value);
+      writeKeyAttribute(callState, key, attribute, value);
     });
   }
 
   extractMasked(handle: number): Uint8Array {
-    return this.#look((scene) => maskFrom(scene.record, scene.node, this.#managedKey(scene, handle)));
+    return this.#look((callState) => maskFrom(callState.record, callState.node, this.#managedKey(callState, handle)));
   }
 
   async attest(handle: number, nonce: Uint8Array): Promise<Attestation> {
     const { store, firmware, clock } = this.#core;
     const identity = await store.identity(clock());
-    return this.#look((scene) =>
-      signStatement({ ...scene, identity, firmware, nonce, handle, key: this.#usableKey(scene, handle) }),
+    return this.#look((callState) =>
+      signStatement({ ...callState, identity, firmware, nonce, handle, key: this.#usableKey(callState, handle) }),
     );
   }
 
@@ -265,9 +266,9 @@ export class OpenNodeSession implements NodeSession {
   }
 
   requestKeyToken(service: KeyService, handle: number): { view: QuorumTokenView; bytes: Uint8Array } {
-    return this.#change((scene) => {
-      const { node, me } = scene;
-      const required = approvalsFor(this.#usableKey(scene, handle), service);
+    return this.#change((callState) => {
+      const { node, me } = callState;
+      const required = approvalsFor(this.#usableKey(callState, handle), service);
       const nowMs = this.#core.clock();
       const { id: session, client } = this.#open;
       const token = addToken(node, { user: me, service, session, client, nowMs, required, keyHandle: handle });
@@ -329,25 +330,25 @@ export class OpenNodeSession implements NodeSession {
     return false;
   }
 
-  #look<T>(act: (scene: Scene) => T): T {
+  #look<T>(act: (callState: CallState) => T): T {
     countCall(this.#core, this.#open.nodeId);
-    return act(this.#scene(this.#core.store.fresh()));
+    return act(this.#callState(this.#core.store.fresh()));
   }
 
-  #change<T>(act: (scene: Scene) => T): T {
+  #change<T>(act: (callState: CallState) => T): T {
     countCall(this.#core, this.#open.nodeId);
-    return this.#core.store.change((record) => act(this.#scene(record)));
+    return this.#core.store.change((record) => act(this.#callState(record)));
   }
 
   /** Returns a key that the user owns, that is shared with the user, or that is public. */
-  #usableKey({ record, node, me }: Scene, handle: number): SimulatedObject {
+  #usableKey({ record, node, me }: CallState, handle: number): SimulatedObject {
     requireUserType(me, ['CU']);
     const key = this.#core.keys.find(record, node, handle);
     if (ownerOf(key) === me.id || isPublic(key) || sharedWith(node, handle).includes(me.id)) return key;
     throw denied(handle);
   }
 
-  #ownKey({ record, node, me }: Scene, handle: number): SimulatedObject {
+  #ownKey({ record, node, me }: CallState, handle: number): SimulatedObject {
     requireUserType(me, ['CU']);
     const key = this.#core.keys.find(record, node, handle);
     if (ownerOf(key) === me.id) return key;
@@ -355,13 +356,13 @@ export class OpenNodeSession implements NodeSession {
   }
 
   /** Returns a key that the user may manage: crypto users only their own, officers any. */
-  #managedKey(scene: Scene, handle: number): SimulatedObject {
-    if (scene.me.type === 'CU') return this.#ownKey(scene, handle);
-    requireUserType(scene.me, OFFICERS);
-    return this.#core.keys.find(scene.record, scene.node, handle);
+  #managedKey(callState: CallState, handle: number): SimulatedObject {
+    if (callState.me.type === 'CU') return this.#ownKey(callState, handle);
+    requireUserType(callState.me, OFFICERS);
+    return this.#core.keys.find(callState.record, callState.node, handle);
   }
 
-  #scene(record: ClusterRecord): Scene {
+  #callState(record: ClusterRecord): CallState {
     const node = upNode(record, this.#open.nodeId);
     const me = this.#isOver ? undefined : this.#me(record);
     if (me === undefined) throw new HsmRefusal('session-closed', null, 'nobody is logged in to the HSM any more');

@@ -3,7 +3,7 @@
  * encoded.
  */
 import { CKA, CKO, LUNA_CKA } from '../../adapters/pkcs11/module/constants.ts';
-import type { Way } from './personality.ts';
+import type { KeyOrigin } from './personality.ts';
 
 /**
  * Sources: the key tables of pkcs11-base v2.40 §4, and pkcs11-curr for RSA, EC, AES and 3DES. The subjects of keys are
@@ -27,7 +27,7 @@ export interface AttributeRow {
   readonly form: AttributeForm;
   /** The object classes that have this attribute, as bits of CLASS_BIT. */
   readonly classes: number;
-  readonly given: readonly Way[];
+  readonly given: readonly KeyOrigin[];
   readonly change: ChangeRule;
   /** Position in the flag word. -1 for attributes that are not boolean. */
   readonly bit: number;
@@ -48,10 +48,15 @@ const GUARDED = PRIVATE | SECRET;
 const KEYS = PUBLIC | PRIVATE | SECRET;
 const DATA = 16;
 const EVERY = KEYS | CERTIFICATE | DATA;
-const ALWAYS: readonly Way[] = ['generate', 'create', 'unwrap'];
+const ALWAYS: readonly KeyOrigin[] = ['generate', 'create', 'unwrap'];
 
 let nextBit = 0;
-const bool = (type: number, classes: number, change: ChangeRule, given: readonly Way[] = ALWAYS): AttributeRow => {
+const bool = (
+  type: number,
+  classes: number,
+  change: ChangeRule,
+  given: readonly KeyOrigin[] = ALWAYS,
+): AttributeRow => {
   const bit = nextBit;
   nextBit += 1;
   return { type, form: 'bool', classes, given, change, bit };
@@ -60,13 +65,13 @@ const other = (
   form: AttributeForm,
   type: number,
   classes: number,
-  given: readonly Way[],
+  given: readonly KeyOrigin[],
   change: ChangeRule = 'never',
 ): AttributeRow => ({ type, form, classes, given, change, bit: -1 });
 
-const CREATE: readonly Way[] = ['create'];
-const GENERATE: readonly Way[] = ['generate'];
-const MADE: readonly Way[] = ['create', 'generate'];
+const CREATE: readonly KeyOrigin[] = ['create'];
+const GENERATE: readonly KeyOrigin[] = ['generate'];
+const MADE: readonly KeyOrigin[] = ['create', 'generate'];
 
 /** State files store the booleans by their position in this list. Only append to it. */
 const ATTRIBUTE_ROWS: readonly AttributeRow[] = [

@@ -16,7 +16,7 @@ import {
 } from './mechanism-table.ts';
 
 /** The three ways to create an object: C_GenerateKey or C_GenerateKeyPair, C_CreateObject, and C_UnwrapKey. */
-export type Way = 'generate' | 'create' | 'unwrap';
+export type KeyOrigin = 'generate' | 'create' | 'unwrap';
 
 export interface TokenPersonality {
   readonly slot: bigint;
@@ -50,7 +50,7 @@ export interface TokenPersonality {
 export interface DefaultRow {
   readonly class?: number;
   readonly keyType?: number;
-  readonly way?: Way;
+  readonly way?: KeyOrigin;
   /** Maps CKA_… numbers to default values. */
   readonly attributes: Readonly<Record<number, boolean>>;
 }
@@ -71,7 +71,7 @@ export interface LackingRow {
 export interface RefusedTemplate {
   readonly classes?: readonly number[];
   readonly keyType?: number;
-  readonly way?: Way;
+  readonly way?: KeyOrigin;
   /** The template has this attribute, with any value. */
   readonly has?: number;
   /** The template sets this attribute to false. */

@@ -22,7 +22,7 @@ import {
 } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { RSA_SECRETS } from './key-components.ts';
-import { lackingRow, type Personality, type RefusedTemplate, type Way } from './personality.ts';
+import { type KeyOrigin, lackingRow, type Personality, type RefusedTemplate } from './personality.ts';
 import { checkValue, type SimulatedObject, UnstoredObject } from './simulated-object.ts';
 import type { Role } from './slot.ts';
 
@@ -38,7 +38,7 @@ export interface CheckedTemplate {
 
 export interface TemplateContext {
   readonly personality: Personality;
-  readonly way: Way;
+  readonly way: KeyOrigin;
   /** The class and key type that the mechanism implies. Absent: the template must contain them. */
   readonly class?: number;
   readonly keyType?: number;
@@ -194,7 +194,7 @@ export function checkTemplate(template: readonly Attribute[], context: TemplateC
 const defaultFlagsCache = new WeakMap<Personality, Map<string, number>>();
 
 /** The boolean attributes that an object gets before its template is applied. */
-function defaultFlags(personality: Personality, cls: number, keyType: number, way: Way): number {
+function defaultFlags(personality: Personality, cls: number, keyType: number, way: KeyOrigin): number {
   let cache = defaultFlagsCache.get(personality);
   if (cache === undefined) {
     cache = new Map();
@@ -252,7 +252,7 @@ const FROM_MATERIAL = [CKA.CHECK_VALUE, CKA.VALUE, CKA.VALUE_LEN];
 
 export interface ObjectParts {
   readonly personality: Personality;
-  readonly way: Way;
+  readonly way: KeyOrigin;
   readonly template: CheckedTemplate;
   readonly material: Uint8Array;
   /** Attributes that are derived from the material: modulus, exponent, curve. */
@@ -297,7 +297,7 @@ export function makeObject(parts: ObjectParts): SimulatedObject {
  * The template's boolean attributes with defaults for missing ones. Attributes that only the device sets, such as
  * CKA_LOCAL, are not final yet.
  */
-export function requestedFlags(personality: Personality, way: Way, template: CheckedTemplate): number {
+export function requestedFlags(personality: Personality, way: KeyOrigin, template: CheckedTemplate): number {
   const defaults = defaultFlags(personality, template.class, template.keyType, way);
   const flags = (defaults & ~template.given) | template.flags;
   return personality.alwaysPrivate === true ? flags | FLAG.PRIVATE : flags;

@@ -12,7 +12,7 @@ import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
-import { keyScope } from '../../plan/sources.ts';
+import { keyScope } from '../../plan/selection/sources.ts';
 import { canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';

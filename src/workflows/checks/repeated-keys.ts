@@ -8,7 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import { isSameMaterial, type Locator, locatorName } from '../../keys/key-record.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
-import { arrivalDevices } from '../../plan/routes.ts';
+import { arrivalDevices } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -2,7 +2,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Verification } from '../../journal/entry.ts';
 import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import { keyRefOf } from '../../plan/sources.ts';
+import { keyRefOf } from '../../plan/selection/sources.ts';
 import { onCode } from '../../proof/material.ts';
 import { verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

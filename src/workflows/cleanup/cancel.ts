@@ -4,7 +4,7 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { mayRun } from '../../plan/preview-arguments.ts';
+import { mayRun } from '../../plan/steps/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -12,7 +12,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { targetKeyOf } from '../../journal/journal.ts';
 import type { OwnedRun, RunStore } from '../../journal/owned-run.ts';
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
-import { adoptOutputs } from '../../plan/sources.ts';
+import { adoptOutputs } from '../../plan/selection/sources.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { CreatedKeys } from '../calls/created-keys.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';

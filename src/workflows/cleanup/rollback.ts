@@ -9,7 +9,7 @@ import { inOrder } from '../../device/in-parallel.ts';
 import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
 import type { Journal, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
-import { isDeletedAgain } from '../../plan/routes.ts';
+import { isDeletedAgain } from '../../plan/steps/routes.ts';
 import { SCHEDULED_WORDS, undoWords } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';

@@ -8,7 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
 import { markOfRun } from '../../keys/run-mark.ts';
-import { isDeletedAgain } from '../../plan/routes.ts';
+import { isDeletedAgain } from '../../plan/steps/routes.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';

@@ -5,7 +5,7 @@
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
-import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../../plan/own-keys.ts';
+import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../../plan/steps/own-keys.ts';
 import { describeObject, type LeftoverList } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

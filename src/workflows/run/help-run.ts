@@ -1,7 +1,7 @@
 /** Lets this machine help with a run that another machine owns, as workers do. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
-import { checkPlanDevices } from '../../plan/compare-inventory.ts';
+import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { removeLateObjects } from '../cleanup/late-calls.ts';

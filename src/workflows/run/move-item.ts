@@ -3,7 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
-import { deletesSource } from '../../plan/routes.ts';
+import { deletesSource } from '../../plan/steps/routes.ts';
 import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';

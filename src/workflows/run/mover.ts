@@ -11,7 +11,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Counts, ItemRange, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
-import { batchSize } from '../../plan/ramp.ts';
+import { batchSize } from '../../plan/forecast/ramp.ts';
 import { plannedCause, storedReason } from '../../plan-model/causes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { Suspension } from '../calls/suspension.ts';

@@ -6,11 +6,11 @@
 import { hostname, userInfo } from 'node:os';
 import type { ActionCall, BoundDevice, Device } from '../../device/adapter.ts';
 import { withBuiltIns } from '../../device/built-in/built-ins.ts';
+import { Gate } from '../../gate/gate.ts';
+import { judgeRetirement } from '../../gate/waiting-time.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { clockError } from '../../journal/shared-work.ts';
-import { Gate } from '../../ledger/gate/gate.ts';
-import { judgeRetirement } from '../../ledger/gate/waiting-time.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { ApprovalGate } from '../calls/approval-gate.ts';

@@ -3,10 +3,10 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
 import type { CurrentMigration } from '../../ledger/current-migration.ts';
-import type { OpenFolders } from '../../ledger/gate/folder-pairs.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';

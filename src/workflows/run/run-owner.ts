@@ -7,7 +7,7 @@ import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunEnding } from '../../journal/entry.ts';
 import type { InboxMessage } from '../../journal/owned-run.ts';
-import { lockedDevices } from '../../plan/routes.ts';
+import { lockedDevices } from '../../plan/steps/routes.ts';
 import { verbsOf } from '../../plan-model/work.ts';
 import type { GateKeeper } from '../calls/approval-gate.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';

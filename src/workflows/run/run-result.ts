@@ -1,7 +1,7 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { missedCount, missedKeys } from '../../plan/missed-keys.ts';
+import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
 import { HELD } from '../../plan-model/causes.ts';
 import type { Leftover } from '../calls/leftovers.ts';
 import { failedStep } from '../calls/leftovers.ts';

@@ -2,8 +2,8 @@
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
-import { namedSteps, previewArguments, templateReferences } from '../../plan/preview-arguments.ts';
-import { effectivePlaybook } from '../../plan/routes.ts';
+import { namedSteps, previewArguments, templateReferences } from '../../plan/steps/preview-arguments.ts';
+import { effectivePlaybook } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
 import { describeObject, failedStep } from '../calls/leftovers.ts';
 import { Suspension } from '../calls/suspension.ts';

@@ -4,8 +4,8 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { mayRun, previewArguments } from '../../plan/preview-arguments.ts';
-import { makesCopy } from '../../plan/routes.ts';
+import { mayRun, previewArguments } from '../../plan/steps/preview-arguments.ts';
+import { makesCopy } from '../../plan/steps/routes.ts';
 import { storedReason } from '../../plan-model/causes.ts';
 import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import type { PlanItem } from '../../plan-model/model.ts';

@@ -22,10 +22,10 @@ import type {
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
-import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/challenged-copies.ts';
 import { newDraft, previewEach } from '../../plan/decide-items.ts';
-import { isKept, makesCopy } from '../../plan/routes.ts';
-import { adoptOutputs } from '../../plan/sources.ts';
+import { adoptOutputs } from '../../plan/selection/sources.ts';
+import { isKept, makesCopy } from '../../plan/steps/routes.ts';
+import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/target/challenged-copies.ts';
 import { storedReason } from '../../plan-model/causes.ts';
 import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import type { Step } from '../../playbook/model.ts';

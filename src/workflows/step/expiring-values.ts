@@ -3,7 +3,7 @@
  * on them, and the steps that must run again.
  */
 import { arrivalOf } from '../../device/action-spec.ts';
-import { namedSteps } from '../../plan/preview-arguments.ts';
+import { namedSteps } from '../../plan/steps/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 

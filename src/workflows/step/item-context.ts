@@ -3,7 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../keys/key-record.ts';
-import { itemScope, keyRefOf, keyScope } from '../../plan/sources.ts';
+import { itemScope, keyRefOf, keyScope } from '../../plan/selection/sources.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';

@@ -4,9 +4,9 @@
  */
 
 import { dayOf } from '../../encoding/quantities.ts';
+import { DAY_MS } from '../../gate/waiting-time.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
-import { DAY_MS } from '../../ledger/gate/waiting-time.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
@@ -65,7 +65,7 @@ function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): str
   return labels.includes(planned?.label ?? record.label) && hasId ? null : 'the list of keys gives it another name now';
 }
 
-/** For the steps of `retire`. ledger/gate/withdrawn.ts looks at the lists and the statements. */
+/** For the steps of `retire`. gate/withdrawn.ts looks at the lists and the statements. */
 export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: Ledger): string | null {
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
   if (choices === undefined || source.kind !== 'key') return null;

@@ -1,4 +1,4 @@
-import { previewArguments } from '../../plan/preview-arguments.ts';
+import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { type ReconcilingRun, reconcileCall } from './reconcile-call.ts';

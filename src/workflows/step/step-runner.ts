@@ -11,8 +11,8 @@
 
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/preview-arguments.ts';
-import { adoptOutputs } from '../../plan/sources.ts';
+import { adoptOutputs } from '../../plan/selection/sources.ts';
+import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/steps/preview-arguments.ts';
 import { itemName } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';

@@ -6,7 +6,7 @@
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
-import { isKept } from '../../plan/routes.ts';
+import { isKept } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import type { DeviceSettings } from '../../../src/device/adapter.ts';
 import { Secret } from '../../../src/keys/secret.ts';
-import { readPlanFile } from '../../../src/plan/plan-file.ts';
+import { readPlanFile } from '../../../src/plan/saved/plan-file.ts';
 import { partScript } from '../../../src/runbook/console-script.ts';
 import type { Runbook, RunbookPart } from '../../../src/runbook/runbook.ts';
 import { writersFor } from '../../../src/runbook/step-writer.ts';

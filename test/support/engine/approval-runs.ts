@@ -7,7 +7,7 @@ import { statementText } from '../../../src/approvals/statement.ts';
 import type { Entry } from '../../../src/journal/entry.ts';
 import { openRunStore } from '../../../src/journal/run-store.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
-import { keyRefOf } from '../../../src/plan/sources.ts';
+import { keyRefOf } from '../../../src/plan/selection/sources.ts';
 
 import type { RunResult } from '../../../src/workflows/engine.ts';
 import type { Person } from '../migration/approval-people.ts';

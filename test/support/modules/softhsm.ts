@@ -59,7 +59,9 @@ let usedFolder: string | null = null;
 /** Points this process (main thread) at the token's configuration. */
 export function useSoftHsm({ conf, dir }: SoftHsmToken): void {
   if (usedFolder !== null && usedFolder !== dir)
-    throw new Error('Another test file uses SoftHSM in this process. See WITH_SOFTHSM in vitest.programs.config.ts.');
+    throw new Error(
+      'Another test file uses SoftHSM in this process. See WITH_SOFTHSM in test/config/programs.config.ts.',
+    );
   usedFolder = dir;
   process.env.SOFTHSM2_CONF = conf;
 }

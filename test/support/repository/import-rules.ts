@@ -30,6 +30,7 @@ const BELOW_SESSION = [
     'standing',
     'plan',
     'plan-model',
+    'gate',
     'ledger',
     'journal',
     'journal-port',
@@ -43,6 +44,7 @@ const BELOW_SESSION = [
 const RECORDED = [
   'approvals',
   'plan',
+  'gate',
   'ledger',
   'plan-model',
   'playbook',
@@ -117,6 +119,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
       'proof',
       'approvals',
       'plan',
+      'gate',
       'ledger',
       'plan-model',
       'playbook',
@@ -127,12 +130,16 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the engine knows devices and the journal as ports only, so that it runs over fakes and over other stores',
   },
   plan: {
-    may: ['built-in', 'proof', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'gate', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
+  },
+  gate: {
+    may: ['ledger', 'built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    reason: 'the gate judges by the ledger and the devices, so that plans, runs and checks get the same answer',
   },
   ledger: {
     may: ['built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
-    reason: 'plans, runs and reports all ask the ledger and its gate, so it may know none of them',
+    reason: 'plans, runs and reports all ask the ledger, so it may know none of them',
   },
   'plan-model': {
     may: ['built-in', 'playbook', 'adapter-port', ...BASE],

@@ -57,5 +57,5 @@ function buildPrograms(folder: string): void {
     'test/vectors': 'test/vectors',
   };
   for (const [name, target] of Object.entries(links)) symlinkSync(join(ROOT, target), join(folder, name));
-  spawnSync(TSC, ['-p', 'tsconfig.support.json', '--outDir', folder], { cwd: ROOT, stdio: 'inherit' });
+  spawnSync(TSC, ['-p', 'test/config/tsconfig.support.json', '--outDir', folder], { cwd: ROOT, stdio: 'inherit' });
 }

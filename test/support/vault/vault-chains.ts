@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { KeystoreFolder } from '../files/keystore-files.ts';
 import type { PlaybookFixture } from '../playbooks/playbook-fixture.ts';
 
-export interface ChainScene {
+export interface ChainContext {
   readonly fixture: PlaybookFixture;
   readonly files: KeystoreFolder;
   /** The settings of one mount in the devices file. */
@@ -19,7 +19,7 @@ const subjectsIn = (pem: string): string[] =>
   (pem.match(/-----BEGIN.*?END CERTIFICATE-----/gs) ?? []).map((block) => new X509Certificate(block).subject);
 
 /** `files` has the keys and certificates of `writeCertifiedKeys`. */
-export async function playChains({ fixture, files, mount, isSimulated, chainOf }: ChainScene): Promise<void> {
+export async function playChains({ fixture, files, mount, isSimulated, chainOf }: ChainContext): Promise<void> {
   const use = (source: string, target: string): void =>
     fixture.write('devices.yaml', `devices:\n  source: { ${source} }\n  target: { ${target} }\n`);
   const fromFile = (name: string, ...parts: string[]): void => {

@@ -2,7 +2,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { isPlanFile } from '../../../src/plan/plan-file.ts';
+import { isPlanFile } from '../../../src/plan/saved/plan-file.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'keyferry-plan-or-'));
 function aFile(text: string): string {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { foreignDifferences } from '../../../src/keys/differences.ts';
 import type { KeyRecord } from '../../../src/keys/key-record.ts';
 import { traitsFrom, traitsText } from '../../../src/keys/traits.ts';
-import { DifferenceCounter, differenceSentences } from '../../../src/plan/differences.ts';
+import { DifferenceCounter, differenceSentences } from '../../../src/plan/forecast/differences.ts';
 
 const aKey = (more: Partial<KeyRecord>) => ({ locator: {}, attributes: {}, ...more }) as KeyRecord;
 

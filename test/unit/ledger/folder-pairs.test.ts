@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { type OpenFolders, pairNeeds } from '../../../src/gate/folder-pairs.ts';
 import type { KeyRecord } from '../../../src/keys/key-record.ts';
-import { type OpenFolders, pairNeeds } from '../../../src/ledger/gate/folder-pairs.ts';
 import { Ledger } from '../../../src/ledger/ledger.ts';
 
 const spki = Uint8Array.of(1);

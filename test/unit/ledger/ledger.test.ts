@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { judgeRetirement } from '../../../src/ledger/gate/waiting-time.ts';
+import { judgeRetirement } from '../../../src/gate/waiting-time.ts';
 import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../src/plan-model/model.ts';
 import { placesIn } from '../../../src/standing/places.ts';

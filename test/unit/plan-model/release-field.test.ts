@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { releaseKeys, type Stage } from '../../../src/migration/stage.ts';
-import { pinOf } from '../../../src/plan/pinned-items.ts';
+import { pinOf } from '../../../src/plan/saved/pinned-items.ts';
 import type { SavedStage } from '../../../src/plan-model/migration-plan.ts';
 import { type Plan, releaseItems } from '../../../src/plan-model/model.ts';
 import { planned } from '../../support/playbooks/plan-making.ts';

@@ -5,7 +5,7 @@ import { files as adapter } from '../../../src/adapters/files/adapter.ts';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
-import { checkPlanDevices, compareInventory, UNCHANGED } from '../../../src/plan/compare-inventory.ts';
+import { checkPlanDevices, compareInventory, UNCHANGED } from '../../../src/plan/saved/compare-inventory.ts';
 import { type FakeDeviceOptions, type FakeKey, fakeDevice } from '../../support/engine/fake-device.ts';
 import { aFolder, type PlanSetup, planned } from '../../support/playbooks/plan-making.ts';
 import { aPlaybook, literal, ofKey, PLACE } from '../../support/playbooks/plan-playbook.ts';

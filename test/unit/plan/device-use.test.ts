@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { AdapterSpec, BoundDevice } from '../../../src/device/adapter.ts';
-import { deviceUses, usedObjects } from '../../../src/plan/device-use.ts';
+import { deviceUses, usedObjects } from '../../../src/plan/steps/device-use.ts';
 import { bindContracts, contractRoles } from '../../../src/playbook/bind-contracts.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { openDataWarnings } from '../../../src/plan/open-data.ts';
+import { openDataWarnings } from '../../../src/plan/retirement/open-data.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
 import { packagedPlaybook } from '../../../src/session/package-files.ts';
 import { readPlaybook } from '../../../src/session/project/named-playbook.ts';

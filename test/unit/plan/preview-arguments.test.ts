@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { isNotYet } from '../../../src/device/adapter.ts';
-import { isKnown, mayRun, previewArguments, templateReferences } from '../../../src/plan/preview-arguments.ts';
+import { isKnown, mayRun, previewArguments, templateReferences } from '../../../src/plan/steps/preview-arguments.ts';
 import type { Scope, Template } from '../../../src/playbook/model.ts';
 import { withDefault } from '../../../src/schema/shape.ts';
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { placesOf, prepareProblems, takePlaces } from '../../../src/plan/target-room.ts';
+import { placesOf, prepareProblems, takePlaces } from '../../../src/plan/target/target-room.ts';
 import { fakeDevice } from '../../support/engine/fake-device.ts';
 import {
   ACTIONS,

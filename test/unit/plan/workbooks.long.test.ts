@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../../src/index.ts';
-import { type ListChoice, readKeyList } from '../../../src/plan/read-key-list.ts';
+import { type ListChoice, readKeyList } from '../../../src/plan/selection/read-key-list.ts';
 import type { PlanDocument } from '../../../src/report/documents.ts';
 import { keystoreFolder } from '../../support/files/keystore-files.ts';
 import { type TestBook, type Value, workbookOf, workbookParts, zipOf } from '../../support/files/workbooks.ts';

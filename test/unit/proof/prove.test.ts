@@ -4,7 +4,7 @@ import type { BoundDevice, FingerprintRequest } from '../../../src/device/adapte
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../../src/keys/fingerprint.ts';
 import type { KeyRecord, KeyRef } from '../../../src/keys/key-record.ts';
-import type { Answer } from '../../../src/proof/evidence.ts';
+import type { PendingComparison } from '../../../src/proof/evidence.ts';
 import { KnownKey } from '../../../src/proof/known-key.ts';
 import type { Side } from '../../../src/proof/material.ts';
 import { type Purpose as AnyPurpose, prove } from '../../../src/proof/prove.ts';
@@ -66,7 +66,7 @@ function factsOf(situation: Situation) {
 /** A trial compares two values that the devices have computed already, so it has a test of its own. */
 type Purpose = Exclude<AnyPurpose, 'trial'>;
 
-const ask = (purpose: Purpose, situation: Situation): Answer => prove(purpose, factsOf(situation));
+const ask = (purpose: Purpose, situation: Situation): PendingComparison => prove(purpose, factsOf(situation));
 
 const ORDERS: Readonly<Record<Purpose, readonly Kind[]>> = {
   plan: ['fresh'],

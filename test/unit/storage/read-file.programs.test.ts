@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { isPlanFile, readPlanFile } from '../../../src/plan/plan-file.ts';
+import { isPlanFile, readPlanFile } from '../../../src/plan/saved/plan-file.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
 import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
 import { resolveSecret } from '../../../src/playbook/resolve-secret.ts';

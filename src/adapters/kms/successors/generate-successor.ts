@@ -1,7 +1,7 @@
 /**
  * generate-successor and generate-successor-pair let KMS generate a key (origin AWS_KMS) that takes the place of the
  * key in `like`. CreateKey is sent once, and its tags name the call and the old key. So every later run finds the
- * successor, whatever label it asks for. src/plan/namesakes.ts decides whether that key counts.
+ * successor, whatever label it asks for. src/plan/target/namesakes.ts decides whether that key counts.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionCall, Finding, Outputs } from '../../../device/adapter.ts';

@@ -36,7 +36,7 @@ export function whyMissing(token: Token, name: string): string {
 
 /**
  * Returns null if the key may be wrapped. `wrapping` is null if the same playbook has not created the wrapping key yet.
- * `isTried`: the plan knows the length of that key, and checks itself what fits (src/plan/wrapping-length.ts).
+ * `isTried`: the plan knows the length of that key, and checks itself what fits (src/plan/wrapping/wrapping-length.ts).
  */
 export async function wrapRefusal(
   token: Token,

@@ -18,7 +18,7 @@ export interface ModuleToList {
   readonly libraryParameters?: string;
 }
 
-type Answer = { readonly tokens: readonly TokenInfo[] } | { readonly failure: Parameters<typeof fromFailure>[0] };
+type HostReply = { readonly tokens: readonly TokenInfo[] } | { readonly failure: Parameters<typeof fromFailure>[0] };
 
 const PROGRAM = fileURLToPath(new URL(`./list-tokens-main${extname(import.meta.url)}`, import.meta.url));
 
@@ -34,7 +34,7 @@ export async function tokensOfModule({ path, libraryParameters }: ModuleToList):
     timeout: TIMEOUT_MS,
     killSignal: 'SIGKILL',
   });
-  const answer = await new Promise<Answer | null>((resolve) => {
+  const answer = await new Promise<HostReply | null>((resolve) => {
     child.once('message', resolve);
     child.once('error', () => resolve(null));
     child.once('close', () => resolve(null));

@@ -57,14 +57,14 @@ export const mechanismOn = (
   token.abilities[verb].get(name) ??
   (key?.plannedMechanism === name ? token.abilities.fallbacks[verb].get(name) : undefined);
 
-type Way = Pick<ResolvedWrap, 'mechanism' | 'keyWrap'>;
-type NamedWay = Way & Pick<ResolvedWrap, 'name'>;
+type WrapMethod = Pick<ResolvedWrap, 'mechanism' | 'keyWrap'>;
+type NamedMethod = WrapMethod & Pick<ResolvedWrap, 'name'>;
 
 /**
  * Makes the call in the next way if the device refuses it, and throws the first refusal if no way works. Nothing is
  * remembered, so a run in any process takes the same way as the trial of its plan.
  */
-export async function inSomeWay<Wrap extends NamedWay, Result>(
+export async function inSomeWay<Wrap extends NamedMethod, Result>(
   token: Token,
   verb: Verb,
   wrap: Wrap,
@@ -97,7 +97,7 @@ function isRefusalOfWay(error: unknown): boolean {
  * the integrity check of RFC 5649 on the target. A file has no such check, so a source has further ways only for
  * fallbacks.
  */
-function waysOf(token: Token, verb: Verb, { name, mechanism }: NamedWay): readonly Way[] {
+function waysOf(token: Token, verb: Verb, { name, mechanism }: NamedMethod): readonly WrapMethod[] {
   const known = token.abilities[verb];
   if (!token.isProbing || known.get(name)?.isProven === true) return [];
   const listed = (part: string): readonly Mechanism[] => {
@@ -107,10 +107,11 @@ function waysOf(token: Token, verb: Verb, { name, mechanism }: NamedWay): readon
     const numbers = rule.numbers.filter((type) => token.mechanisms.has(type) && !rule.onlyIfProven?.includes(type));
     return numbers.map((type) => mechanismOfRule(rule, type));
   };
-  const inTwoCalls = (head: Mechanism): Way[] => listed('aes-kwp').map((keyWrap) => ({ mechanism: head, keyWrap }));
+  const inTwoCalls = (head: Mechanism): WrapMethod[] =>
+    listed('aes-kwp').map((keyWrap) => ({ mechanism: head, keyWrap }));
   if (FALLBACKS.get(name)?.tail === 'aes-kwp') return inTwoCalls(mechanism);
   const { kind, hash } = mechanismNamed(name) ?? {};
   if (verb === 'wrap' || (kind !== 'aes-kwp' && kind !== 'rsa-aes-kwp')) return [];
-  const inOneCall = listed(name).map((each): Way => ({ mechanism: each, keyWrap: undefined }));
+  const inOneCall = listed(name).map((each): WrapMethod => ({ mechanism: each, keyWrap: undefined }));
   return kind === 'aes-kwp' ? inOneCall : [...inOneCall, ...listed(`rsa-oaep-${hash}`).flatMap(inTwoCalls)];
 }

@@ -66,9 +66,9 @@ async function shouldSign(token: Token, { type, restrictions }: KeyFacts, error:
 /** The private key cannot open what the public key has encrypted. */
 const WRONG_KEY: ReadonlySet<number> = new Set([CKR.ENCRYPTED_DATA_INVALID, CKR.WRAPPED_KEY_INVALID]);
 
-type Proof = (token: Token, key: KeyFacts, publicKey: KeyObject) => Promise<boolean | null>;
+type PairTest = (token: Token, key: KeyFacts, publicKey: KeyObject) => Promise<boolean | null>;
 
-const bySignature: Proof = async (token, { handle, type, bits, attributes }, publicKey) => {
+const bySignature: PairTest = async (token, { handle, type, bits, attributes }, publicKey) => {
   const isEdwards = publicKey.asymmetricKeyType?.startsWith('ed') === true;
   if (attributes.sign !== true || (type === 'other' && !isEdwards)) return null;
   const { data, hash, signature } = await signRandomData(token, { handle, type, bits });
@@ -79,7 +79,7 @@ const bySignature: Proof = async (token, { handle, type, bits, attributes }, pub
 const PLAINTEXT_BYTES = 16;
 
 /** OAEP comes first, because FIPS mode forbids PKCS#1 v1.5. Some devices and keys decrypt only with PKCS#1 v1.5. */
-const byDecryption: Proof = async (token, { handle, type, attributes }, publicKey) => {
+const byDecryption: PairTest = async (token, { handle, type, attributes }, publicKey) => {
   if (attributes.decrypt !== true || type !== 'rsa') return null;
   const decrypts = async (mechanism: Mechanism, padding: number, oaepHash?: string): Promise<boolean> => {
     const data = randomBytes(PLAINTEXT_BYTES);
@@ -109,7 +109,7 @@ const byDecryption: Proof = async (token, { handle, type, attributes }, publicKe
  * ECDH with a temporary pair of this process. Both sides get the same secret only if the private key belongs to the
  * public key.
  */
-const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle }, publicKey) => {
+const byKeyAgreement: PairTest = async (token, { type, curve, attributes, handle }, publicKey) => {
   if (attributes.derive !== true || type !== 'ec' || !token.mechanisms.has(CKM.ECDH1_DERIVE)) return null;
   if (curve === undefined || (await refusesPlainEcdh(token))) return null;
   const { namedCurve = '' } = publicKey.asymmetricKeyDetails ?? {};
@@ -122,7 +122,7 @@ const byKeyAgreement: Proof = async (token, { type, curve, attributes, handle },
 };
 
 /** For keys that may only unwrap. */
-const byUnwrapping: Proof = async (token, { type, attributes, handle }, publicKey) => {
+const byUnwrapping: PairTest = async (token, { type, attributes, handle }, publicKey) => {
   const wrap = token.abilities.unwrap.get('rsa-oaep-sha1');
   if (attributes.unwrap !== true || type !== 'rsa' || wrap === undefined) return null;
   const value = randomBytes(SESSION_KEY_BYTES);

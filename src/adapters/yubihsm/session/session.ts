@@ -50,7 +50,7 @@ export interface SessionStart {
 }
 
 /** An answer that is proven to come from the device. */
-type Answer<Reply> = { readonly reply: Reply } | { readonly refusal: KeyferryError };
+type ReplyOrRefusal<Reply> = { readonly reply: Reply } | { readonly refusal: KeyferryError };
 
 export class Session implements CommandCaller {
   readonly #start: SessionStart;
@@ -106,7 +106,7 @@ export class Session implements CommandCaller {
     command: Command<Request, Reply>,
     request: Request,
     context: CallContext,
-  ): Promise<Answer<Reply>> {
+  ): Promise<ReplyOrRefusal<Reply>> {
     try {
       const inner = await this.#transfer(message, command, context);
       return this.#read(inner, command, request, context);
@@ -161,7 +161,7 @@ export class Session implements CommandCaller {
     command: Command<Request, Reply>,
     request: Request,
     context: CallContext,
-  ): Answer<Reply> {
+  ): ReplyOrRefusal<Reply> {
     try {
       const frame = decodeFrame(inner);
       const error = errorOf(frame);

@@ -1,7 +1,7 @@
 /**
  * generate-successor and generate-successor-pair generate a key that takes the place of the key in `like`. A successor
  * that keeps the id of the old key is found by that id, and any other by its label. If the device has such a key, none
- * is generated, and src/plan/namesakes.ts decides whether that key counts.
+ * is generated, and src/plan/target/namesakes.ts decides whether that key counts.
  */
 import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding, Outputs } from '../../../device/adapter.ts';

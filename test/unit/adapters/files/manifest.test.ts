@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { changedManifest, readManifest } from '../../../../src/adapters/files/manifest.ts';
-import { compareInventory } from '../../../../src/plan/compare-inventory.ts';
+import { compareInventory } from '../../../../src/plan/saved/compare-inventory.ts';
 import type { Template } from '../../../../src/playbook/model.ts';
 import { aFolder, planned } from '../../../support/playbooks/plan-making.ts';
 import {

@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { sourceFiles } from '../../../../src/adapters/files/source-files.ts';
-import { itemFiles } from '../../../../src/plan/sources.ts';
+import { itemFiles } from '../../../../src/plan/selection/sources.ts';
 import { aFolder } from '../../../support/playbooks/plan-making.ts';
 import { literal, PLACE } from '../../../support/playbooks/plan-playbook.ts';
 

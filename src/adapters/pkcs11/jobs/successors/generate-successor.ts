@@ -2,7 +2,7 @@
  * generate-successor generates a new key that takes the place of the key in `like`, which is non-exportable.
  * The new key has the same label, id and usage, and other material. It cannot be exported, unless the playbook says
  * otherwise. A key has one successor at most, so none is generated if the device has a key with that label and id.
- * src/plan/namesakes.ts decides whether that key is the successor.
+ * src/plan/target/namesakes.ts decides whether that key is the successor.
  */
 
 import type { Finding } from '../../../../device/adapter.ts';

@@ -1,0 +1,68 @@
+/**
+ * Finds the rows that people have added to the new manifest of a cut-over. No run converts their files, and their key
+ * can be the old one, because a successor usually has the same name.
+ */
+import { statSync } from 'node:fs';
+import { requireFiles } from '../device/built-in/built-ins.ts';
+import { formsOfKey } from '../keys/key-name.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { ListedFile } from '../ledger/listed-files.ts';
+import { ManifestRows } from '../ledger/manifest-rows.ts';
+import { addTo } from '../lists-by-key.ts';
+
+export interface NewManifest {
+  /** The path of the manifest from which the cut-over has written this one. */
+  readonly source: string;
+  readonly rows: ManifestRows;
+  /** Maps each name in the column `key` to the files that only the new manifest has. */
+  readonly added: ReadonlyMap<string, readonly ListedFile[]>;
+}
+
+export const addedUnder = ({ rows, added }: NewManifest, key: Locator): readonly ListedFile[] =>
+  [...rows.namesOf(formsOfKey(key))].flatMap((name) => added.get(name) ?? []);
+
+export const wayForAdded = ({ source, rows }: NewManifest): string =>
+  `only ${rows.path} lists it; if an old key has encrypted it, copy its row into ${source} and convert it; otherwise keep its row elsewhere until the old keys are destroyed`;
+
+export class AddedRows {
+  readonly #ledger: Ledger;
+  readonly #known = new Map<string, { readonly version: string; readonly manifest: NewManifest }>();
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+  }
+
+  /** Returns the new manifests that belong to a device, as they are on disk now. */
+  of(serial: string): readonly NewManifest[] {
+    const current = this.#ledger.manifestsOf(serial).map(({ path }) => path);
+    const sources = new Set(current.length > 0 ? current : this.#ledger.files.manifests);
+    return [...sources].flatMap((source) => (sources.has(`${source}.new`) ? [] : (this.#after(source) ?? [])));
+  }
+
+  #after(source: string): NewManifest | null {
+    const stats = statSync(`${source}.new`, { bigint: true, throwIfNoEntry: false });
+    if (stats === undefined) return null;
+    const version = `${stats.size} ${stats.ctimeNs}`;
+    const known = this.#known.get(source);
+    const manifest = known?.version === version ? known.manifest : this.#read(source);
+    this.#known.set(source, { version, manifest });
+    return manifest;
+  }
+
+  #read(source: string): NewManifest {
+    const { files } = this.#ledger;
+    const adapter = requireFiles(files.adapter);
+    const rows = new ManifestRows(`${source}.new`, adapter);
+    const added = new Map<string, ListedFile[]>();
+    for (const [name, entries] of rows.byName)
+      for (const entry of entries) {
+        const path = rows.pathOf(entry);
+        // The new manifest also keeps the rows of files that a run has seen, and that were taken off the list later.
+        if (files.stateOf(path) !== undefined || adapter.hasRow(path, source) || adapter.readRecord(path) !== null)
+          continue;
+        addTo(added, name, { path, manifest: rows.path, algorithm: entry.algorithm, place: 'old' });
+      }
+    return { source, rows, added };
+  }
+}

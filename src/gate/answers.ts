@@ -1,0 +1,61 @@
+/** A need gives one of three answers. There is no default, and an error is thrown and is no answer. */
+import type { Finding } from '../ledger/findings.ts';
+import type { Proof } from './what-stays.ts';
+
+/** The only causes for which a need does not apply. Each text is a sentence about the object. */
+export const CAUSES = {
+  'no-substitute': 'it has no copy or successor of which this could be asked',
+  'has-copy': 'it has a copy, so nothing changes for others',
+  'is-replaced': 'it is replaced, so its material does not move',
+  'not-exportable': 'it is not exportable',
+  'cannot-decrypt': 'it cannot decrypt',
+  'cannot-sign': 'it is no private key that signs',
+  'no-certificate': 'its device has no certificate for it',
+  'certificates-stay': 'its certificates stay on the old device',
+  'no-listed-file': 'no list names a file that is encrypted with it',
+  'no-unconverted-file': 'no list names an unconverted file that it could decrypt',
+  'no-result': 'it has no re-encrypted version',
+  'no-escrow': 'no migration names an escrow device for it',
+  'no-import': 'neither the ledger nor an open key service shows an import of it',
+  'no-backup': 'no mark, run or folder shows that it belongs to a backup',
+  'no-token-name': 'its copy or successor has no label or id on an open PKCS#11 device',
+  'not-stated': 'no statement that it is unused is in force',
+  reversible: 'it only loses a use, which a rollback switches on again',
+  'switched-on-again': 'this rollback switches the uses of its source on again',
+  'own-object': 'keyferry has created it for its own work',
+} as const;
+
+type Cause = keyof typeof CAUSES;
+
+export interface Met {
+  readonly state: 'met';
+  readonly proof: Proof;
+}
+
+export interface Open {
+  readonly state: 'open';
+  readonly finding: Finding;
+  /** The end of a sentence about the object. It names the way on, unless the finding has a general one. */
+  readonly reason: string;
+  /** The path of a listed file that needs the key. */
+  readonly file?: string;
+  /** The differences of a new certificate from its request, by their names in `allow_changed`. */
+  readonly changed?: readonly string[];
+  /** True if step 2 takes the key only with a new text in the input `unused`. */
+  readonly needsNewStatement?: true;
+}
+
+export interface NotConcerned {
+  readonly state: 'not-concerned';
+  readonly cause: Cause;
+  /** Sentences that a plan shows. They block nothing. */
+  readonly warnings?: readonly string[];
+}
+
+export type Answer = Met | Open | NotConcerned;
+
+export const met = (proof: Proof): Met => ({ state: 'met', proof });
+
+export const open = (finding: Finding, reason: string): Open => ({ state: 'open', finding, reason });
+
+export const notConcerned = (cause: Cause): NotConcerned => ({ state: 'not-concerned', cause });

@@ -1,0 +1,115 @@
+/**
+ * Plans, runs, rollbacks and `keyferry check` ask the gate before a use, a key, a copy or a file goes. The gate takes
+ * that object away in thought, and proves each need in what stays. Read the files in this order:
+ *
+ * | file | says |
+ * |---|---|
+ * | questions.ts | who asks |
+ * | needs.ts | which needs each kind of question asks |
+ * | answers.ts | what a need can answer |
+ * | what-stays.ts | what counts as a proof |
+ * | at-risk.ts, substitute.ts, find-substitute.ts | how the gate finds a copy or successor |
+ * | needs/ | what meets each need |
+ *
+ * If a device call fails, the gate throws the error and gives no answer.
+ */
+
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { formsOfName } from '../keys/key-name.ts';
+import { type KeyRecord, type Locator, USAGE_ATTRIBUTES } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { type Answer, open } from './answers.ts';
+import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
+import { GateContext, type GateOptions } from './context.ts';
+import { findSubstitute } from './find-substitute.ts';
+import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
+import { whyNoNewSuccessor } from './new-successor.ts';
+import { OldKey } from './old-key.ts';
+import type { Question } from './questions.ts';
+import { hasForeignNamesake, type NameQuestion } from './shared-names.ts';
+import type { FoundCopy, Substitute } from './substitute.ts';
+import { ABOUT_SUBSTITUTE, type Answers, type Verdict, verdictOf } from './verdict.ts';
+import { WhatStays } from './what-stays.ts';
+
+export class Gate {
+  readonly ledger: Ledger;
+  readonly #context: GateContext;
+
+  constructor(options: GateOptions) {
+    this.ledger = options.ledger;
+    this.#context = new GateContext(options);
+  }
+
+  /** Each need costs device calls, so the gate stops at the first one that blocks. */
+  async judge(question: Question): Promise<Verdict> {
+    return await askNeeds(await readObjectAtRisk(this.#context, question));
+  }
+
+  /** Returns the same verdict as `judge`, with the answers of the remaining needs too. */
+  async explain(question: Question): Promise<Verdict> {
+    const atRisk = await readObjectAtRisk(this.#context, question);
+    const verdict = await askNeeds(atRisk);
+    const answers = { ...verdict.answers };
+    for (const name of needsOf(atRisk)) answers[name] ??= await NEEDS[name].judge(atRisk).catch(asUnreadable);
+    return { ...verdict, answers };
+  }
+
+  /** Returns null if the key may get a new successor. That takes nothing away, so it is no question of needs. */
+  whyNoNewSuccessor(record: KeyRecord): Promise<string | null> {
+    return whyNoNewSuccessor(this.#context, record);
+  }
+
+  /** Returns the usable copy of a key on the other devices, or null. */
+  async findCopy(device: string, record: KeyRecord): Promise<FoundCopy | null> {
+    const substitute = await this.findSubstituteFor(device, record);
+    return substitute.kind === 'copy' && substitute.copy !== undefined ? substitute : null;
+  }
+
+  /** Looks for the key on the other devices, without asking what depends on it. */
+  findSubstituteFor(device: string, record: KeyRecord): Promise<Substitute> {
+    const context = this.#context;
+    const own = context.indexOf(device);
+    return findSubstitute({
+      old: new OldKey(own.bound, record, this.ledger.find(record), context.options.salt),
+      others: new WhatStays(context, [device]).devices,
+      renamed: renamedVersions(context, record, own),
+      // The key has arrived, whatever uses its copy lacks.
+      allowedLosses: USAGE_ATTRIBUTES,
+      ignoresUsers: true,
+    });
+  }
+
+  /** Returns the secret and private keys of a device that have this label, or this id in hex. */
+  keysNamed(device: string, name: string): Promise<readonly Locator[]> {
+    return this.#context.indexOf(device).named(formsOfName(name));
+  }
+
+  hasForeignNamesake(question: NameQuestion): Promise<boolean> {
+    return hasForeignNamesake(question, this.#context);
+  }
+}
+
+function needsOf({ kind }: ObjectAtRisk): readonly NeedName[] {
+  return NEED_NAMES.filter((name) => NEEDS[name].blocks.includes(kind) || NEEDS[name].warns.includes(kind));
+}
+
+async function askNeeds(atRisk: ObjectAtRisk): Promise<Verdict> {
+  const names = needsOf(atRisk);
+  const answers: Answers = {};
+  for (const name of names) {
+    const answer = await NEEDS[name].judge(atRisk);
+    answers[name] = answer;
+    if (answer.state !== 'open' || !NEEDS[name].blocks.includes(atRisk.kind)) continue;
+    // The verdict about a key without a complete substitute also names a listed file that needs the key.
+    if (atRisk.what === 'key' && ABOUT_SUBSTITUTE.includes(name) && names.includes('files'))
+      answers.files = await NEEDS.files.judge(atRisk);
+    return verdictOf(atRisk, answers, name);
+  }
+  return verdictOf(atRisk, answers, undefined);
+}
+
+/** The verdict is a refusal already, so a failure with this one key only leaves a further need open. */
+function asUnreadable(error: unknown): Answer {
+  if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+  return open('unreadable', error.message.replace(/\.$/, ''));
+}

@@ -1,0 +1,67 @@
+/** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
+import { quantity } from '../encoding/quantities.ts';
+import type { Decision } from '../ledger/entry.ts';
+import type { Grounds } from '../ledger/records.ts';
+import type { Answers } from './verdict.ts';
+import type { ProofKind } from './what-stays.ts';
+
+const OF_PEOPLE: readonly ProofKind[] = ['statement', 'consent', 'decision'];
+
+const KEY_COUNTS: Readonly<Partial<Record<ProofKind, 'comparedKeys' | 'uncomparedKeys' | 'successors'>>> = {
+  seen: 'comparedKeys',
+  'recorded-comparison': 'comparedKeys',
+  'import-comparison': 'comparedKeys',
+  receipt: 'comparedKeys',
+  'check-value': 'uncomparedKeys',
+  'weak-verification': 'uncomparedKeys',
+  decision: 'uncomparedKeys',
+  'recorded-successor': 'successors',
+};
+
+export class GroundsCounter {
+  readonly #keys = { comparedKeys: 0, uncomparedKeys: 0, successors: 0 };
+  /** One file can be listed for several versions of a key. */
+  readonly #files = new Map<string, boolean>();
+  readonly #statements = new Set<string>();
+
+  /** Adds the answers about a key that the gate has cleared. */
+  add(answers: Answers): void {
+    const count = answers.key?.state === 'met' ? KEY_COUNTS[answers.key.proof.kind] : undefined;
+    if (count !== undefined) this.#keys[count] += 1;
+    for (const answer of Object.values(answers)) {
+      if (answer.state !== 'met') continue;
+      const { kind, text, files = [] } = answer.proof;
+      if (OF_PEOPLE.includes(kind)) this.#statements.add(text);
+      for (const [path, isConfirmed] of files) this.#files.set(path, isConfirmed);
+    }
+  }
+
+  addDecision({ by, reason }: Decision): void {
+    this.#statements.add(`${by}: ${reason}`);
+  }
+
+  get grounds(): Grounds {
+    const confirmedFiles = [...this.#files.values()].filter(Boolean).length;
+    const unconfirmedFiles = this.#files.size - confirmedFiles;
+    return { ...this.#keys, confirmedFiles, unconfirmedFiles, statements: this.#statements.size };
+  }
+}
+
+export const hasGrounds = (grounds: Grounds): boolean => Object.values(grounds).some((number) => number > 0);
+
+/** Returns the sentences that stand below "can go". Records of releases before 0.4.1 have no grounds. */
+export function groundsInWords(grounds: Grounds | undefined): readonly string[] {
+  if (grounds === undefined) return [];
+  const counted = (number: number, noun: string, end = ''): readonly string[] =>
+    number === 0 ? [] : [quantity(number, noun) + end];
+  const parts = [
+    ...counted(grounds.comparedKeys, 'compared key'),
+    ...counted(grounds.uncomparedKeys, 'key', ' without a strong comparison'),
+    ...counted(grounds.successors, 'successor'),
+    ...counted(grounds.confirmedFiles, 'file', ' confirmed by a digest or tag'),
+    ...counted(grounds.unconfirmedFiles, 'file', ' that nothing confirms'),
+    ...counted(grounds.statements, 'statement'),
+  ];
+  const list = parts.length > 1 ? `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}` : parts.join();
+  return [`${list && `This rests on ${list}. `}keyferry has tried no application.`];
+}

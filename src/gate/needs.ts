@@ -1,0 +1,128 @@
+/**
+ * The table of needs. The gate asks them in this order, and the first open need that blocks gives the finding. So the
+ * needs that no copy can meet come first. questions.ts explains the kinds of questions.
+ */
+
+import type { Answer } from './answers.ts';
+import type { CopyAtRisk, FileAtRisk, KeyAtRisk, ObjectAtRisk } from './at-risk.ts';
+import { applications } from './needs/applications.ts';
+import { backups } from './needs/backups.ts';
+import { certificates } from './needs/certificates.ts';
+import { escrow } from './needs/escrow.ts';
+import { keyItself } from './needs/key-itself.ts';
+import { listedFiles } from './needs/listed-files.ts';
+import { ownName } from './needs/own-name.ts';
+import { readableRecords } from './needs/readable-records.ts';
+import { serviceMaterial } from './needs/service-material.ts';
+import { trust } from './needs/trust.ts';
+import { unlistedData } from './needs/unlisted-data.ts';
+import { untriedFiles } from './needs/untried-files.ts';
+import { uses } from './needs/uses.ts';
+import type { CopyKind, KeyKind, QuestionKind } from './questions.ts';
+
+type ObjectOf<Kind> = Kind extends KeyKind ? KeyAtRisk : Kind extends CopyKind ? CopyAtRisk : FileAtRisk;
+
+interface Row<Kind extends QuestionKind> {
+  /** For `check --explain`. */
+  readonly title: string;
+  /** The kinds of questions that the gate refuses while the need is open. */
+  readonly blocks: readonly Kind[];
+  /** The kinds of questions that ask the need only so that their plan can warn. */
+  readonly warns: readonly Kind[];
+  readonly judge: (atRisk: NoInfer<ObjectOf<Kind>>) => Promise<Answer>;
+}
+
+/** Makes the compiler check that the function of a need can judge each kind of question in its row. */
+function need<Kind extends QuestionKind>(row: Row<Kind>): Row<QuestionKind> {
+  return { ...row, judge: row.judge as (atRisk: ObjectAtRisk) => Promise<Answer> };
+}
+
+const WITH_SUBSTITUTE = ['check', 'retire', 'switch-off', 'destroy'] as const;
+const BARE = ['bare-switch-off', 'bare-destroy'] as const;
+const PLANNED = ['planned-switch-off', 'planned-destroy'] as const;
+
+export const NEEDS = {
+  backups: need({
+    title: 'backups',
+    blocks: ['check', 'destroy', 'bare-destroy', 'public-key'],
+    warns: [],
+    judge: backups,
+  }),
+  records: need({
+    title: 'readable records',
+    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED, 'rollback', 'file-rollback'],
+    warns: [],
+    judge: readableRecords,
+  }),
+  escrow: need({
+    title: 'the escrow',
+    blocks: WITH_SUBSTITUTE,
+    warns: [],
+    judge: escrow,
+  }),
+  material: need({
+    title: 'material for a key service',
+    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
+    warns: [],
+    judge: serviceMaterial,
+  }),
+  key: need({
+    title: 'the key itself',
+    blocks: [...WITH_SUBSTITUTE, ...PLANNED, 'rollback', 'clean-up'],
+    warns: BARE,
+    judge: keyItself,
+  }),
+  uses: need({
+    title: 'uses, users and restrictions',
+    blocks: [...WITH_SUBSTITUTE, 'rollback'],
+    warns: BARE,
+    judge: uses,
+  }),
+  certificates: need({
+    title: 'certificates',
+    blocks: WITH_SUBSTITUTE,
+    warns: BARE,
+    judge: certificates,
+  }),
+  files: need({
+    title: 'listed files and DEKs',
+    blocks: [...WITH_SUBSTITUTE, ...BARE, 'planned-destroy', 'rollback', 'file-rollback'],
+    warns: [],
+    judge: listedFiles,
+  }),
+  'unlisted-data': need({
+    title: 'data that nobody has listed',
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
+    warns: [],
+    judge: unlistedData,
+  }),
+  trust: need({
+    title: 'trust in its public key',
+    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: ['switch-off', 'bare-switch-off', 'planned-switch-off'],
+    judge: trust,
+  }),
+  name: need({
+    title: 'a name of its own',
+    blocks: ['check'],
+    warns: [],
+    judge: ownName,
+  }),
+  // These two needs come last, because `retire` takes a key that is open only here through step 2.
+  applications: need({
+    title: 'remaining use',
+    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
+    warns: [],
+    judge: applications,
+  }),
+  'untried-files': need({
+    title: 'unconverted files',
+    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: [],
+    judge: untriedFiles,
+  }),
+};
+
+export type NeedName = keyof typeof NEEDS;
+
+export const NEED_NAMES = Object.keys(NEEDS) as readonly NeedName[];

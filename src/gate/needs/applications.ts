@@ -1,0 +1,63 @@
+/**
+ * An application that still uses an old key fails when that key is switched off, and a rollback helps it. A key that
+ * cannot be switched off gives no such warning. So a person must state that it is unused, about exactly this material,
+ * and the audit log of its device must not contradict that statement.
+ */
+import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
+import { whyNoStatement } from '../../keys/statement.ts';
+import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
+import type { UnusedStatement } from '../../ledger/entry.ts';
+import { outOfService } from '../../ledger/out-of-service.ts';
+import { oldKeyHas, saltBytes } from '../../proof/material.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+
+const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
+const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
+const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
+const REMOVED = `the statement unused was removed from its migration; write a new one, and ${AGAIN}`;
+
+export async function applications(key: KeyAtRisk): Promise<Answer> {
+  const { question, old } = key;
+  if (question.loss === 'use' && question.unused === undefined) return notConcerned('reversible');
+  const recorded = old.entry?.unused;
+  const stated = question.unused === undefined && recorded?.isWithdrawn === false ? recorded : undefined;
+  const ofLog = await askLog(key, stated);
+  if (ofLog?.state === 'open') return ofLog;
+  if (question.unused !== undefined) return await mayBeStated(key, question.unused);
+  if (stated !== undefined) return await stillHolds(key, stated);
+  return ofLog ?? notConcerned('not-stated');
+}
+
+async function askLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Promise<Answer | undefined> {
+  if (key.context.ledger.loggedStatementsOf(key.old.record.locator.serial).length === 0) return undefined;
+  return await (await import('../logged-use.ts')).answerOfLog(key, stated);
+}
+
+const hasConsent = ({ context, old }: KeyAtRisk): boolean =>
+  context.ledger.choicesOf(old.record.locator.serial).some(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
+
+async function mayBeStated(key: KeyAtRisk, text: string): Promise<Answer> {
+  const { old, stays } = key;
+  if (!hasConsent(key)) return open('in-use', NO_CONSENT);
+  const why = whyNoStatement(text, 'unused');
+  if (why !== null) return open('in-use', `the input unused is no statement, because ${why}`);
+  if (isUnseen(key)) return met(stays.statement(text));
+  const request = { key: old.ref, salt: saltBytes(old.salt), methods: FINGERPRINT_METHODS };
+  const fingerprint = old.record.locator.fingerprint ?? (await old.bound.device.fingerprint(request));
+  return fingerprint === null ? open('in-use', UNIDENTIFIED) : met(stays.statement(text));
+}
+
+async function stillHolds(key: KeyAtRisk, stated: UnusedStatement): Promise<Answer> {
+  const { old, kind, stays } = key;
+  const isRemoved = outOfService(old.entry) === undefined;
+  if (kind !== 'check' && isRemoved) return open('in-use', REMOVED);
+  if (kind !== 'check' && !hasConsent(key)) return open('in-use', NO_CONSENT);
+  if (isUnseen(key)) return met(stays.statement(stated.text));
+  const material = stated.fingerprint && { fingerprint: stated.fingerprint, salt: stated.by.salt };
+  const isSame = await oldKeyHas(old.bound, old.record.locator, material);
+  if (isSame === false) return open('in-use', `another key had its name at step 2; ${AGAIN}`);
+  // The device may go without such a key, but keyferry must not delete something of which it knows only the name.
+  if (isSame === null && kind !== 'check') return open('in-use', UNIDENTIFIED);
+  return isRemoved ? notConcerned('not-stated') : met(stays.statement(stated.text));
+}

@@ -1,0 +1,76 @@
+/** An old key needs a compared copy, a receipt or a successor. A copy that is taken back needs its source. */
+import type { BoundDevice } from '../../device/adapter.ts';
+import { formsOfName, hasName } from '../../keys/key-name.ts';
+import { isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
+import { namedKey } from '../../plan-model/key-list.ts';
+import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
+import { type Answer, met, open } from '../answers.ts';
+import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { usesLostSince } from './uses.ts';
+
+export async function keyItself(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
+  return atRisk.what === 'key' ? await substituteOf(atRisk) : await sourceOf(atRisk);
+}
+
+async function substituteOf(key: KeyAtRisk): Promise<Answer> {
+  const { stays, substitute, decision } = key;
+  if (isUnseen(key)) return met(stays.leftToRun());
+  const unadopted = await whyUnadopted(key);
+  if (unadopted !== null) return open('unadopted', unadopted);
+  if (substitute.kind !== 'none') return met(stays.substitute(substitute));
+  if (decision !== undefined) return met(stays.decision(decision));
+  return open(substitute.finding, substitute.reason);
+}
+
+/** The application uses the key that the list names, so no other successor takes the place of the old key. */
+async function whyUnadopted({ context, old, substitute }: KeyAtRisk): Promise<string | null> {
+  if (substitute.kind !== 'successor') return null;
+  const { locator, on } = substitute;
+  const name = context.ledger.namedSuccessorOf(namedKey(old.record));
+  if (name === undefined || locator === undefined) return null;
+  const row = `its row names "${name}" under adopt-successor`;
+  if (!hasName(locator, name)) return `${row}, and migrate has not adopted that key yet`;
+  const namesakes = (await on.named(formsOfName(name))).filter((key) => key.class === locator.class);
+  return namesakes.length > 1
+    ? `${row}, which fits several keys on ${on.bound.settings.name}; write the id there`
+    : null;
+}
+
+async function sourceOf(copy: CopyAtRisk): Promise<Answer> {
+  const { context, stays, question, source } = copy;
+  const { bound } = context.indexOf(question.device);
+  const { name } = bound.settings;
+  if (source === null) return open('only-here', 'its source key no longer exists, so this may be the only copy');
+  if (await hasOtherMaterial(copy, bound, source)) {
+    const { label } = question.planned;
+    return open('other-key', `the key "${label}" on ${name} has different key material than when the plan was made`);
+  }
+  if (await isClosedFolder(copy, bound))
+    return open('only-here', `the key pair that opens ${name} no longer exists, so this may be the only copy`);
+  return met(stays.seen(bound, 'its source key'));
+}
+
+async function hasOtherMaterial(
+  { context, question }: CopyAtRisk,
+  holder: BoundDevice,
+  source: KeyRecord,
+): Promise<boolean> {
+  const { planned } = question;
+  if (isOtherKcv(planned.kcv, source.kcv)) return true;
+  const material = materialOf(planned.locator, context.options.salt);
+  if (material === undefined) return false;
+  const isSame = await oldKeyHas(holder, planned.locator, material);
+  if (isSame !== null) return !isSame;
+  // The planned key could compute this fingerprint. Only a use that is switched off explains why it no longer can.
+  return usesLostSince(planned, source).length === 0;
+}
+
+/** A wrapped key in a folder counts as a source only while the key pair that opens the folder exists. */
+async function isClosedFolder({ context, question: { opener } }: CopyAtRisk, folder: BoundDevice): Promise<boolean> {
+  const needed = (await folder.device.folder?.())?.spki;
+  if (needed === undefined) return false;
+  const holder = opener && context.options.devices.get(opener.device);
+  if (opener === undefined || holder === undefined) return true;
+  if ((await readIfThere(holder, opener)) === null) return true;
+  return Buffer.compare(await holder.device.publicKey(opener), needed) !== 0;
+}

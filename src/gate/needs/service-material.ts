@@ -1,0 +1,49 @@
+/**
+ * AWS KMS can lose imported material or let it expire, and never gives it back. So the material must stay somewhere
+ * else, as an exportable copy or in a tried backup.
+ */
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type KeyAtRisk, recordedSubstitute } from '../at-risk.ts';
+import {
+  copyInEscrow,
+  escrowsOf,
+  exportableCopy,
+  type Import,
+  importOf,
+  isImportedByThisRun,
+} from '../service-imports.ts';
+import { hasCopyOnHsm, recordOfCopy } from '../substitute.ts';
+
+export async function serviceMaterial(key: KeyAtRisk): Promise<Answer> {
+  const { context, stays, question, old, search, substitute } = key;
+  if (question.expected !== undefined && !isImportedByThisRun(key)) return met(stays.leftToRun());
+  const imported = await importOf(key);
+  if (imported === undefined) return notConcerned('no-import');
+  // No plan may import a key and retire it in one run.
+  if (question.expected !== undefined) return stillNeeded(key, imported);
+
+  const backup = isImportedByThisRun(key) ? undefined : await context.backups.find(old, substitute);
+  if (backup !== undefined) return met(stays.triedBackup(backup));
+  if (!context.mayUseKeys) return hasRecordedCopy(key) ? met(stays.leftToRun()) : stillNeeded(key, imported);
+  const copy = (await copyInEscrow(key)) ?? (await exportableCopy(search, substitute));
+  if (copy === undefined) return stillNeeded(key, imported);
+  return met(stays.seen(copy.holder, `an exportable copy, from which ${imported.service} can get it again`));
+}
+
+function hasRecordedCopy(key: KeyAtRisk): boolean {
+  return (
+    hasCopyOnHsm(key.substitute) || recordedSubstitute({ old: key.old, others: escrowsOf(key) }).finding === 'same'
+  );
+}
+
+function stillNeeded({ substitute }: KeyAtRisk, { service, run }: Import): Answer {
+  const end = recordOfCopy(substitute)?.expiresAt;
+  const expiry = end === undefined ? '' : `its copy expires at ${end}; `;
+  return open(
+    'service-need',
+    `${expiry}${service} got its material in ${run}, and may need it again: ` +
+      `after a loss or an expiry, the key on ${service} works only when the same material is imported again; ` +
+      'first make an exportable copy on another HSM, with escrow in the migration or with to-hsm, ' +
+      'or a backup that another HSM has tried and that the devices file names',
+  );
+}

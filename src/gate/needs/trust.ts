@@ -1,0 +1,139 @@
+/**
+ * A successor has another public key, so its signatures are worthless to everybody who has stored the old one.
+ *
+ * | the old key has | the need is met by |
+ * |---|---|
+ * | only certificates that a CA has issued for an end entity | a new certificate from a CA, or a statement |
+ * | a CA certificate, a self-signed one, none, or one that cannot be read | a statement |
+ *
+ * A statement holds only for the old key and the successor for which it has first counted.
+ */
+import type { BoundDevice } from '../../device/adapter.ts';
+import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
+import { spkiSha256 } from '../../keys/public-key.ts';
+import type { TrustStatement } from '../../ledger/current-migration.ts';
+import type { Said, TrustedKeys } from '../../ledger/trust-record.ts';
+import { needsTrustStatement, type SignerKind, signerKind } from '../../ledger/trust-rule.ts';
+import { namedKey } from '../../plan-model/key-list.ts';
+import { onCode, refOn } from '../../proof/material.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import type { DeviceIndex } from '../device-index.ts';
+import { hasEverSigned } from '../former-signer.ts';
+import { hasCopy } from '../substitute.ts';
+import type { Proof } from '../what-stays.ts';
+import { demandsOn, proofOf } from './certificates.ts';
+
+const DEPENDENTS: Readonly<Record<SignerKind, string>> = {
+  authority: 'it is the key of a CA, and must sign CRLs until its last certificate has expired',
+  'self-signed': 'verifiers may have stored its self-signed certificate',
+  bare: 'verifiers may have stored its public key',
+  'end-entity': 'keyferry sees no certificate that a CA has issued for its successor',
+};
+
+export async function trust(key: KeyAtRisk): Promise<Answer> {
+  const { context, stays, question, own, substitute } = key;
+  const { record } = question;
+  if (record.class !== 'private') return notConcerned('cannot-sign');
+  if (hasCopy(substitute)) return notConcerned('has-copy');
+  if (!wasReplaced(key)) return notConcerned('no-substitute');
+  if (!(await hasEverSigned(key))) return notConcerned('cannot-sign');
+
+  const kind = signerKind(await own.rolesOf(record.locator, context.mayUseKeys));
+  const certificate = needsTrustStatement(kind) ? undefined : await issuedCertificate(key);
+  if (certificate !== undefined) return met(certificate);
+  const statements = context.ledger.trustIn(namedKey(record));
+  const fitting: Said[] = question.trust === undefined ? [] : [{ text: question.trust }];
+  for (const statement of statements) if ((await countKeys(key, statement)) <= 1) fitting.push(statement);
+  const current = await currentStatement(key, fitting);
+  if (current !== undefined) return met(stays.statement(current.text));
+
+  if (isUnseen(key)) return met(stays.leftToRun());
+  if (fitting.length > 0)
+    return open(
+      'open-trust',
+      `the statement about trust was made for another key or successor; when the verifiers have the present successor, say so in other words ${placeOfStatement(key)}`,
+    );
+  const [ambiguous] = statements;
+  if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record));
+  return open('open-trust', `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
+}
+
+/** A successor counts here even if it is lost, or if its device is not open. */
+function wasReplaced({ substitute, question, old }: KeyAtRisk): boolean {
+  return substitute.kind === 'successor' || question.fresh?.kind === 'successor' || old.entry?.successor !== undefined;
+}
+
+/** A certificate speaks only for a successor that lacks nothing. */
+async function issuedCertificate(key: KeyAtRisk): Promise<Proof | undefined> {
+  if (key.substitute.kind !== 'successor') return undefined;
+  const { finding, on, locator } = key.substitute;
+  if (finding !== 'replaced' || locator === undefined) return undefined;
+  let proof: Proof | undefined;
+  for (const { words, counting } of await demandsOn(key, on, locator)) {
+    const issued = counting.find(({ role }) => role?.isSelfSigned === false);
+    // Without an old certificate to compare, nothing shows that the verifiers trust this CA.
+    if (issued === undefined || words === undefined) return undefined;
+    proof ??= proofOf(key, on, issued, 'a certificate that a CA has issued for its successor');
+    // Applications find a stored self-signed certificate, and not the file.
+    const stored = issued.isStored ? [] : await on.certificatesWithKeyOf(locator);
+    if (stored.some(({ role }) => role?.isSelfSigned !== false)) return undefined;
+  }
+  return proof;
+}
+
+/** Asks about all statements, so that none of them is left over for a later successor. */
+async function currentStatement(key: KeyAtRisk, statements: readonly Said[]): Promise<Said | undefined> {
+  const { context, question } = key;
+  // Such a plan cannot see the successor, and its run asks again.
+  if (statements.length === 0 || !context.mayUseKeys || question.expected !== undefined) return statements[0];
+  const keys = await keysOf(key);
+  let current: Said | undefined;
+  for (const statement of statements) if (await context.ledger.bindTrust(statement, keys)) current ??= statement;
+  return current;
+}
+
+async function keysOf({ old, substitute }: KeyAtRisk): Promise<TrustedKeys> {
+  const { locator, versions } = old.record;
+  const found =
+    substitute.kind === 'successor' && substitute.locator
+      ? await publicKeyOf(substitute.on.bound, refOn(substitute.on.bound, substitute.locator))
+      : null;
+  const successor = { name: old.entry?.successor?.by.run ?? '', publicKey: found };
+  // The oldest version stands for a key with versions, and changes when versions are trimmed.
+  if (versions !== undefined)
+    return { old: { name: `${locator.serial}/${locator.label}`, publicKey: null }, successor };
+  const name = `${locator.serial}/${locator.label}/${locator.id}`;
+  return { old: { name, publicKey: await publicKeyOf(old.bound, old.ref) }, successor };
+}
+
+/** Some keys show their public key only by a signature, which they cannot make once they are switched off. */
+function publicKeyOf({ device }: BoundDevice, key: KeyRef): Promise<string | null> {
+  return device.publicKey(key).then(spkiSha256, onCode('capability-missing', null));
+}
+
+/** Thousands of keys can share a label, so the keys that a statement fits are counted once on each device. */
+const COUNTS = new WeakMap<DeviceIndex, Map<TrustStatement, number>>();
+
+async function countKeys({ context, own }: KeyAtRisk, statement: TrustStatement): Promise<number> {
+  const counts = COUNTS.get(own) ?? new Map<TrustStatement, number>();
+  COUNTS.set(own, counts);
+  const known = counts.get(statement);
+  if (known !== undefined) return known;
+  const named = await own.named(statement.forms);
+  const { length } = named.filter((key) => context.ledger.trustIn(key).includes(statement));
+  counts.set(statement, length);
+  return length;
+}
+
+function placeOfStatement({ context, old }: KeyAtRisk): string {
+  const [migration] = context.ledger.migrationsOf(old.record.locator.serial);
+  if (migration !== undefined) return `under trust in ${migration.file}`;
+  return 'with -i trust=… in a new command; a playbook of your own must declare that input';
+}
+
+function whyAmbiguous({ name }: TrustStatement, { id }: KeyRecord): string {
+  const fact = `the name "${name}" in the statement about trust fits several keys, so it covers none of them`;
+  if (id !== '' && id !== name.toLowerCase()) return `${fact}; name this key by its id, "${id}"`;
+  return `${fact}; use a label or id that only this key has, or the column trust-statement in a list of keys`;
+}

@@ -1,0 +1,21 @@
+/** An old key that the gate judges, with its entry in the ledger. */
+import type { BoundDevice } from '../device/adapter.ts';
+import { type Locator, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { PendingComparison } from '../proof/evidence.ts';
+import { KnownKey } from '../proof/known-key.ts';
+import { needsChallenge, refOn } from '../proof/material.ts';
+import { prove } from '../proof/prove.ts';
+
+export class OldKey extends KnownKey<KeyEntry> {
+  /** The uses that applications may rely on: those that the key has now, and those that it has ever had. */
+  get uses(): readonly Usage[] {
+    return USAGE_ATTRIBUTES.filter((use) => this.record.attributes[use] === true || this.entry?.everUses.includes(use));
+  }
+
+  async compare(holder: BoundDevice, candidate: Locator): PendingComparison {
+    const source = { bound: this.bound, key: this.ref };
+    const copy = { bound: holder, key: refOn(holder, { ...candidate, fingerprint: null }) };
+    return await prove(needsChallenge(candidate, holder) ? 'gateByChallenge' : 'gate', { old: this, source, copy });
+  }
+}

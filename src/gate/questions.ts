@@ -1,0 +1,81 @@
+/** Every question to the gate is the same: what is lost if this goes? "This" is a use, a key, a copy or a file. */
+import type { KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
+import type { Consent } from '../ledger/current-migration.ts';
+import type { FreshArrival } from './find-substitute.ts';
+
+export interface KeyQuestion extends Consent {
+  /** `use`: a use is switched off. `key`: the key is destroyed. `device`: the key and its certificates are lost. */
+  readonly loss: 'use' | 'key' | 'device';
+  /** The role of its device. */
+  readonly device: string;
+  /** The key as it was read a moment ago. A fingerprint must have the salt of the gate. */
+  readonly record: KeyRecord;
+  /** True if somebody relies on a copy or successor, so that the key must have one. */
+  readonly isClaimed: boolean;
+  /** True for the keys of `retire`, which switches off only what it could also destroy. */
+  readonly isRetired?: boolean;
+  /** Set if the key keeps its uses, and the step records this statement that no application needs them. */
+  readonly unused?: string | undefined;
+  /** The roles of the devices on which later steps destroy a key for the same item. */
+  readonly laterLosses?: readonly string[];
+  readonly fresh?: FreshArrival | undefined;
+  /** Set by a plan whose run will first bring the key to the device with the role `to`. */
+  readonly expected?: { readonly kind: FreshArrival['kind']; readonly to: string };
+  /** Only a plan shows warnings, and finding them can compare every key of a folder. */
+  readonly wantsWarnings?: true;
+}
+
+export interface CopyQuestion {
+  readonly loss: 'copy';
+  /** False for the clean-up after a failure, when no application can have used the copy yet. */
+  readonly isRollback: boolean;
+  /** The role of the device of the source key. */
+  readonly device: string;
+  /** The source key as the plan of the copy has seen it. */
+  readonly planned: KeyRecord;
+  /** True if the same rollback switches the uses of the source on again. */
+  readonly switchesOn: boolean;
+  readonly copies: readonly Locator[];
+  /** The key that has unwrapped the copy, if it may still exist. */
+  readonly opener?: KeyRef | undefined;
+}
+
+/** A rollback deletes the re-encrypted version of a file, or replaces it by the old one. */
+export interface FileQuestion {
+  readonly loss: 'file';
+  readonly path: string;
+  /** The SHA-256 of the result that the run has written or put in place. Earlier releases recorded none. */
+  readonly digest: string | undefined;
+}
+
+export type Question = KeyQuestion | CopyQuestion | FileQuestion;
+
+export type KeyKind =
+  /** `check` asks whether the whole device can go. */
+  | 'check'
+  /** `retire` switches off a use. */
+  | 'retire'
+  /** A playbook that looks for a copy or successor switches off a use, or destroys a key. */
+  | 'switch-off'
+  | 'destroy'
+  /** A playbook that looks for neither does the same. */
+  | 'bare-switch-off'
+  | 'bare-destroy'
+  /** A plan asks ahead, because its run has yet to create the copy or successor. */
+  | 'planned-switch-off'
+  | 'planned-destroy'
+  /** A playbook destroys a public key. */
+  | 'public-key';
+
+export type CopyKind = 'rollback' | 'clean-up';
+export type FileKind = 'file-rollback';
+export type QuestionKind = KeyKind | CopyKind | FileKind;
+
+export function kindOfKeyQuestion({ loss, record, isClaimed, isRetired, expected }: KeyQuestion): KeyKind {
+  if (expected !== undefined) return loss === 'use' ? 'planned-switch-off' : 'planned-destroy';
+  if (record.class === 'public') return 'public-key';
+  if (loss === 'device') return 'check';
+  if (isRetired) return loss === 'use' ? 'retire' : 'destroy';
+  if (isClaimed) return loss === 'use' ? 'switch-off' : 'destroy';
+  return loss === 'use' ? 'bare-switch-off' : 'bare-destroy';
+}

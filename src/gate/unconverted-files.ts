@@ -1,0 +1,51 @@
+/** Finds the listed files of a device that no key has decrypted yet. Only their rows say which key they are under. */
+import { requireFiles } from '../device/built-in/built-ins.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { ListedFile } from '../ledger/listed-files.ts';
+import { statIfThere } from '../storage/read-file.ts';
+import type { FileContext } from './listed-data.ts';
+
+export interface UnconvertedFile {
+  readonly file: ListedFile;
+  /** The key that its row names, if the ledger knows that key. */
+  readonly named?: KeyEntry;
+}
+
+export async function* unconvertedFiles(serial: string, context: FileContext): AsyncIterable<UnconvertedFile> {
+  for (const listed of listedOn(serial, context.ledger))
+    if (!(await wasDecrypted(listed.file, context).catch(falseIfUnreadable))) yield listed;
+}
+
+function falseIfUnreadable(error: unknown): false {
+  if (error instanceof KeyferryError && error.code === 'file-unreadable') return false;
+  throw error;
+}
+
+function listedOn(serial: string, ledger: Ledger): Iterable<UnconvertedFile> {
+  const files = new Map<string, UnconvertedFile>();
+  for (const manifest of ledger.manifestsOf(serial))
+    for (const row of [...manifest.byName.values()].flat()) {
+      const path = manifest.pathOf(row);
+      const place = ledger.files.placeOf(path);
+      files.set(path, { file: { path, manifest: manifest.path, algorithm: row.algorithm, place } });
+    }
+  for (const named of ledger.keys())
+    if (named.locator.serial === serial && named.locator.class !== 'public')
+      for (const file of ledger.filesOf(named)) files.set(file.path, { file, named });
+  return files.values();
+}
+
+async function wasDecrypted({ path, manifest }: ListedFile, context: FileContext): Promise<boolean> {
+  const { files } = context.ledger;
+  const adapter = requireFiles(files.adapter);
+  const current = await adapter.stateOf(path);
+  const { state, record } = current;
+  // People can delete a record after the cut-over.
+  if (record === null) return files.placeOf(path) === 'in-place';
+  const question = { manifest, devices: new Map([...(context.readers ?? []), ...context.devices]) };
+  if ((await adapter.whyListedOtherwise(path, question, current)) !== null) return false;
+  if (state !== 'none' || (await statIfThere(path)) === null) return true;
+  return (await adapter.isOriginalInPlace(path, record)) || (await adapter.isRewrittenWithNewKey(path, question));
+}

@@ -1,0 +1,89 @@
+/**
+ * Says which uses and restrictions a copy or successor lacks. A loss is accepted only if people have named it. A notice
+ * in a plan is not consent.
+ */
+
+import { type BoundDevice, isKind } from '../device/adapter.ts';
+import { usersIn } from '../keys/allowed-losses.ts';
+import { idleUses } from '../keys/idle-uses.ts';
+import type { KeyRecord, Usage } from '../keys/key-record.ts';
+import { HIDDEN, namesOf } from '../keys/restrictions.ts';
+
+interface Expected extends Pick<KeyRecord, 'restrictions'> {
+  readonly uses: readonly Usage[];
+  /** The users who have the old key and lack the copy, by their names in `allow_lost`. */
+  readonly lostUsers?: readonly string[];
+}
+
+export interface Weakness {
+  readonly finding: 'lost-use' | 'lost-restriction';
+  /** The end of a sentence about the copy. */
+  readonly reason: string;
+  /** Set if the copy lacks nothing but these uses. */
+  readonly lost?: readonly string[] | undefined;
+}
+
+/** Returns the end of a sentence about a copy that lacks these uses. */
+export function lacking(lost: readonly string[]): string {
+  const users = usersIn(lost).map((user) => `the user ${user}`);
+  const uses = lost.filter((name) => usersIn([name]).length === 0);
+  const parts = [
+    uses.length > 0 && `cannot ${uses.join(', ')}`,
+    users.length > 0 && `is not shared with ${users.join(' and ')}`,
+  ];
+  return parts.filter(Boolean).join(', and ');
+}
+
+const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
+
+/** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
+export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
+  const ofPublicKey = old.class === 'private' && isKind(settings, 'pkcs11') ? PUBLIC_USES : [];
+  return uses.filter((use) => !idleUses(old).includes(use) && !ofPublicKey.includes(use));
+}
+
+/** Returns the names in `allow_lost` of all that the key lacks. */
+export const lossesOf = (key: KeyRecord, expected: Expected): readonly string[] => [
+  ...lackedUses(key, expected),
+  ...lackedRestrictions(key, expected),
+];
+
+function lackedUses(copy: KeyRecord, { uses, lostUsers = [] }: Expected): readonly string[] {
+  return [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
+}
+
+/** Two values that cannot be read are not known to be equal. */
+function lackedRestrictions(copy: KeyRecord, { restrictions = {} }: Expected): ReturnType<typeof namesOf> {
+  return namesOf(restrictions).filter(
+    (each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each],
+  );
+}
+
+/** Returns the names in `allowed` that the copy really lacks. */
+export function waivedLosses(copy: KeyRecord, expected: Expected, allowed: readonly string[]): readonly string[] {
+  return lossesOf(copy, expected).filter((name) => allowed.includes(name));
+}
+
+/**
+ * `allowed` lists the uses and restrictions that the copy may lack. If the device of the copy does not report a use,
+ * that use counts as lost.
+ */
+export function weaknessOf(copy: KeyRecord, expected: Expected, allowed: readonly string[]): Weakness | null {
+  if (copy.unusableState !== undefined)
+    return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
+  const { restrictions = {} } = expected;
+  const lost = lackedUses(copy, expected).filter((name) => !allowed.includes(name));
+  const dropped = lackedRestrictions(copy, expected).filter((name) => !allowed.includes(name));
+  if (lost.length > 0)
+    return { finding: 'lost-use', reason: lacking(lost), lost: dropped.length === 0 ? lost : undefined };
+  if (dropped.length === 0) return null;
+  const isUnread = dropped.some((each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] === HIDDEN);
+  const names = dropped.join(', ');
+  const reason = isUnread
+    ? `may lack the restriction ${names}, because a value cannot be read`
+    : `lacks the restriction ${names}`;
+  return {
+    finding: 'lost-restriction',
+    reason: `${reason}; to accept that, add ${dropped.join(',')} to the input allow_lost`,
+  };
+}

@@ -1,0 +1,41 @@
+/**
+ * A run of `retire` can wait for days, and people change their minds in that time. This file says whether the migration
+ * as it is now still lets such a run retire a key, whoever has signed the run.
+ */
+import type { KeyRecord } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { type Listing, statementOf } from '../plan-model/key-list.ts';
+
+export interface PlannedRetirement {
+  /** The name of the migration. */
+  readonly migration: string;
+  /** The key as the plan has seen it. For a public key, this is its private key. */
+  readonly key: Pick<KeyRecord, 'locator' | 'kcv'>;
+  /** Absent if the plan does not know the wave of the key. */
+  readonly listing?: Listing | undefined;
+  /** The statement from the migration's file with which the key is destroyed. */
+  readonly signed?: string | undefined;
+}
+
+/** Returns null if the key may be retired. Otherwise returns the end of a sentence about the key. */
+export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }: PlannedRetirement): string | null {
+  const own = ledger.migrations.find(({ name }) => name === migration);
+  const choices = own?.choices;
+  if (own === undefined || choices === undefined)
+    return own?.problem ?? `the file of the migration ${migration} is missing, or names another migration now`;
+  const decision = ledger.find(key)?.decision;
+  const reason = choices.whyLeft(key.locator) ?? choices.whyUnlisted(key.locator, listing);
+  if (reason !== null) return reason;
+  if (decision !== undefined) return `it is left behind by ${decision.by}: ${decision.reason}`;
+  if (!ledger.migrationsOf(key.locator.serial).includes(own)) return `${own.file} names another old device now`;
+  if (signed === undefined) return null;
+  const planned = statementOf(listing);
+  if (planned !== undefined)
+    return choices.statementFor(key.locator) === planned
+      ? null
+      : 'its statement in the list of keys has changed since this run was planned';
+  if (choices.statement === signed) return null;
+  return choices.statement === undefined
+    ? `the statement elsewhere is no longer in ${own.file}`
+    : `the statement elsewhere in ${own.file} has changed since this run was planned`;
+}

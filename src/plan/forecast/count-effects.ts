@@ -1,0 +1,213 @@
+/**
+ * Follows the objects of a playbook through its previewed steps, and counts what the run will create, change and
+ * destroy. An object that one step creates and another one deletes exists only during the run.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
+import { isNotYet } from '../../device/adapter.ts';
+import { CONTRACTS } from '../../device/kit/contracts.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { isKeyRef } from '../../keys/key-record.ts';
+import type { CountedEffect, Effect, ItemEffect } from '../../plan-model/effects.ts';
+import type { Scope, Step, Template } from '../../playbook/model.ts';
+import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
+import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
+import type { PreviewContext } from '../steps/step-preview.ts';
+import { createdKeys, declaredEffects, existingObject, type NamedObject, type PreviewedCall } from './predict-call.ts';
+
+type Context = Pick<PreviewContext, 'playbook' | 'devices' | 'planScope'>;
+type Changeable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
+
+/** The effects of the steps for one item, or of those that run once. */
+interface Walk {
+  readonly scope: Scope;
+  readonly effects: { readonly step: Step; readonly effect: Effect }[];
+  /** Maps `STEP.OUTPUT` to the key that the run creates. A later deletion changes its fate. */
+  readonly keys: Map<string, Changeable<Effect>>;
+  /** Maps the ids of the steps that may run to true if they certainly run. */
+  readonly steps: Map<string, boolean>;
+  /** True after a check that may skip the item, and that only the run can make. */
+  mayBeSkipped?: true;
+}
+
+const newWalk = (scope: Scope): Walk => ({ scope, effects: [], keys: new Map(), steps: new Map() });
+
+export class EffectCounter {
+  readonly #context: Context;
+  readonly #once: Walk;
+  readonly #temporarySteps: ReadonlySet<Step>;
+  readonly #transportSteps: ReadonlySet<Step>;
+  readonly #kinds = new Map<string, { readonly kind: number; readonly counted: Changeable<CountedEffect> }>();
+  #previous: readonly ItemEffect[] = [];
+
+  constructor(context: Context) {
+    const { playbook, planScope } = context;
+    const creating = [...playbook.prepare, ...playbook.each].filter((step) => keyRemovals(step).length > 0);
+    this.#context = context;
+    this.#temporarySteps = new Set(creating.filter((step) => isAlwaysDeleted(step, playbook, planScope.inputs)));
+    this.#transportSteps = new Set(creating.filter((step) => createsTransportKey(step, playbook)));
+    this.#once = newWalk(planScope);
+    for (const step of [...playbook.prepare, ...playbook.finally]) {
+      const call = callOf(step, planScope);
+      if (call !== null) this.#follow(call, this.#once);
+    }
+  }
+
+  /** Counts the effects of an item that moves, and returns them in the form that the item stores. */
+  addItem(label: string, calls: readonly PreviewedCall[], scope: Scope): readonly ItemEffect[] {
+    const walk = newWalk(scope);
+    for (const call of calls) this.#follow(call, walk);
+    const effects = walk.effects.map(({ effect }): ItemEffect => {
+      const stored: Changeable<ItemEffect> = { kind: this.#count(effect) };
+      if (effect.name !== label) stored.name = effect.name;
+      if (effect.id !== undefined) stored.id = effect.id;
+      return stored;
+    });
+    if (!isDeepStrictEqual(effects, this.#previous)) this.#previous = effects;
+    return this.#previous;
+  }
+
+  /** `steps` are those of `prepare` and `finally` that have something to do. */
+  counted(steps: readonly Step[], canaries: number): readonly CountedEffect[] {
+    const once = this.#once.effects.filter(({ step }) => steps.includes(step));
+    return [
+      ...[...this.#kinds.values()].map(({ counted }) => counted),
+      ...once.map(({ effect }) => ({ ...effect, count: 1, isOfItems: false })),
+      ...this.#canaryEffects(canaries),
+    ];
+  }
+
+  #count(effect: Effect): number {
+    const { fate, device, what, how, isUncertain } = effect;
+    const text = [fate, device, what, how, isUncertain].join('\n');
+    let entry = this.#kinds.get(text);
+    if (entry === undefined) {
+      entry = { kind: this.#kinds.size, counted: { ...effect, count: 0, isOfItems: true } };
+      this.#kinds.set(text, entry);
+    }
+    entry.counted.count += 1;
+    return entry.kind;
+  }
+
+  #canaryEffects(count: number): readonly CountedEffect[] {
+    const { playbook, planScope } = this.#context;
+    if (playbook.canary === null || count === 0) return [];
+    const label = callOf(playbook.canary, planScope)?.args.label;
+    const name = typeof label === 'string' ? label : null;
+    const steps = [playbook.canary, ...playbook.each.filter(({ spec }) => arrivalOf(spec) !== null)];
+    const devices = new Set(steps.map((step) => this.#deviceOf(step)));
+    return [...devices].map((device) => ({
+      fate: 'temporary',
+      device,
+      what: 'throw-away key',
+      name,
+      count,
+      isOfItems: false,
+    }));
+  }
+
+  #deviceOf({ target }: Step): string | null {
+    return this.#context.devices.get(target)?.settings.name ?? null;
+  }
+
+  #follow(call: PreviewedCall, walk: Walk): void {
+    const { step, findings } = call;
+    const earlier = namedSteps(step).map((id) => walk.steps.get(id) ?? this.#once.steps.get(id));
+    // A run leaves out a step that uses the output of a step that has not run.
+    if (earlier.includes(undefined)) return;
+    const isCertain = !earlier.includes(false) && (step.when === null || isExpressionKnown(step.when, walk.scope));
+    walk.steps.set(step.id, isCertain);
+    if (step.otherwise === 'skip' && isNotYet(call.args.key)) walk.mayBeSkipped = true;
+    if (step.spec.effect === 'read' || findings.some(({ level }) => level === 'duplicate')) return;
+    for (const effect of this.#effectsOf(call, walk)) {
+      if (!isCertain || walk.mayBeSkipped) effect.isUncertain = true;
+      walk.effects.push({ step, effect });
+    }
+  }
+
+  #effectsOf(call: PreviewedCall, walk: Walk): readonly Changeable<Effect>[] {
+    const { step } = call;
+    const device = this.#deviceOf(step);
+    const declared = declaredEffects(call);
+    if (declared !== undefined) return this.#adopt(step, declared, walk);
+    const isExternal = this.#context.devices.get(step.target)?.settings.plugIn !== undefined && !isInContract(step);
+    if (!isExternal && keyRemovals(step).length > 0) return this.#create(call, walk);
+    const argument = ['key', 'object'].find((name) => name in step.with);
+    if (isExternal || argument === undefined || step.spec.effect === 'create')
+      return [{ fate: 'unknown', device, what: 'call', name: step.action, how: step.spec.summary }];
+    return this.#changeOrDestroy(call, argument, walk);
+  }
+
+  /** If the step creates a key, that key is the first of its effects. */
+  #adopt(step: Step, declared: readonly PredictedEffect[], walk: Walk): readonly Changeable<Effect>[] {
+    const effects = declared.map(
+      ({ fate, what, how, name = null }): Changeable<Effect> => ({
+        fate: fate === 'created' && this.#temporarySteps.has(step) ? 'temporary' : fate,
+        device: what === 'file' ? null : this.#deviceOf(step),
+        what,
+        name,
+        how,
+      }),
+    );
+    const [removal] = keyRemovals(step);
+    if (removal !== undefined && effects[0] !== undefined) walk.keys.set(`${step.id}.${removal.output}`, effects[0]);
+    return effects;
+  }
+
+  #create(call: PreviewedCall, walk: Walk): readonly Changeable<Effect>[] {
+    const { step } = call;
+    const fate = this.#temporarySteps.has(step) ? 'temporary' : 'created';
+    return [...createdKeys(call, this.#createdKey(step.with.like, walk))].map(([output, { what, name, id }]) => {
+      const noun = this.#transportSteps.has(step) ? what.replace(/(wrapping )?key$/, 'wrapping key') : what;
+      const effect: Changeable<Effect> = { fate, device: this.#deviceOf(step), what: noun, name, id };
+      walk.keys.set(`${step.id}.${output}`, effect);
+      return effect;
+    });
+  }
+
+  #changeOrDestroy({ step, args }: PreviewedCall, argument: string, walk: Walk): readonly Changeable<Effect>[] {
+    const device = this.#deviceOf(step);
+    const created = this.#createdKey(step.with[argument], walk);
+    const key = args[argument];
+    const { what, name }: NamedObject = created ?? (isKeyRef(key) ? existingObject(key) : { what: 'key', name: null });
+    if (step.spec.effect === 'change') {
+      if (created !== undefined) walk.keys.set(`${step.id}.key`, created);
+      // The import into an empty key of a service is a part of its creation.
+      if (created !== undefined && arrivalOf(step.spec) !== null) return [];
+      return [{ fate: 'changed', device, what, name, how: step.name ?? step.spec.summary }];
+    }
+    if (created === undefined)
+      return this.#isHalfOfOneObject(step.with[argument], walk) ? [] : [{ fate: 'destroyed', device, what, name }];
+    if (created.fate === 'created' && created.device === device) {
+      if (walk.steps.get(step.id) === true) created.fate = 'temporary';
+      else created.isUncertain = true;
+    }
+    return [];
+  }
+
+  #createdKey(template: Template | undefined, walk: Walk, output?: string): Changeable<Effect> | undefined {
+    const [reference] = template?.kind === 'expression' ? template.expression.references : [];
+    if (reference?.kind !== 'step') return undefined;
+    const name = `${reference.step}.${output ?? reference.output}`;
+    return walk.keys.get(name) ?? this.#once.keys.get(name);
+  }
+
+  /** Some devices keep a key pair as one object, which goes with its private key. */
+  #isHalfOfOneObject(template: Template | undefined, walk: Walk): boolean {
+    return this.#createdKey(template, walk, 'private_key') !== undefined;
+  }
+}
+
+/** The contracts say what their actions do, whichever adapter carries them out. */
+const isInContract = ({ action }: Step): boolean =>
+  Object.values(CONTRACTS).some(({ actions }) => Object.hasOwn(actions, action));
+
+/** Returns null if the step does not run. If one of its expressions fails, plan-findings.ts blocks the plan. */
+function callOf(step: Step, scope: Scope): PreviewedCall | null {
+  try {
+    return mayRun(step, scope) ? { step, args: previewArguments(step, scope), findings: [] } : null;
+  } catch (error) {
+    if (error instanceof KeyferryError) return null;
+    throw error;
+  }
+}

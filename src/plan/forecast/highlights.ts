@@ -1,0 +1,101 @@
+/** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
+
+import { quantity } from '../../encoding/quantities.ts';
+import { isOfEveryImport, OWN_FORMAT } from '../../keys/differences.ts';
+import { KeyNotes } from '../../keys/key-notes.ts';
+import { USAGE_ATTRIBUTES } from '../../keys/key-record.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import { isRoutineNote } from '../../plan-model/causes.ts';
+import { pinnedDocument } from '../../plan-model/digest.ts';
+import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../plan-model/model.ts';
+import { fillsExistingKeys, sourceFate, workOf } from '../../plan-model/work.ts';
+import { differenceSentences } from './differences.ts';
+
+const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>
+  object === 'key' && attribute === 'extractable' && from === 'true';
+
+export const isLostUse = ({ object, attribute, from }: CountedDifference): boolean =>
+  object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
+
+const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
+
+/** Returns a sentence for each effect of the plan that cannot be undone, with the input that avoids it. */
+export function finalSentences(head: PlanHead): readonly string[] {
+  const { differences = [], inputs, summary } = head;
+  if (summary.move === 0) return [];
+  const [one, many] = workOf(head).kind === 'replace' ? ['successor', 'successors'] : ['copy', 'copies'];
+  const copiesOf = (keys: number): string => `The ${keys === 1 ? one : many} of ${quantity(keys, 'key')}`;
+  const { isDeleted, text } = sourceFate(head);
+  const locked = differences.filter(isLocking).reduce((sum, { count }) => sum + count, 0);
+  const way =
+    inputs.extractable === false ? ` To keep ${locked === 1 ? 'it' : 'them'} exportable, use -i extractable=true.` : '';
+  const losses = groupBy(differences.filter(isLostUse), ({ count, reason }) => `${count}/${reason}`);
+  return [
+    ...(isDeleted && text !== null ? [text] : []),
+    ...(locked === 0 || fillsExistingKeys(head) ? [] : [`${copiesOf(locked)} can never be exported again.${way}`]),
+    ...[...losses.values()].flatMap((group) => {
+      const uses = group.map(({ attribute }) => attribute).join(' or ');
+      return group.slice(0, 1).map(({ count, reason }) => `${copiesOf(count)} will not be able to ${uses}. ${reason}.`);
+    }),
+    ...differences
+      .filter(isOwnFormat)
+      .map(({ count, reason }) => `${copiesOf(count)} will have another format of ciphertext. ${reason}.`),
+  ];
+}
+
+/** Like `finalSentences`, for the stages of a migration. A sentence that several stages share counts all their keys. */
+export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string[] {
+  const working = heads.filter(({ summary }) => summary.move > 0);
+  const alike = groupBy(
+    working,
+    (head) => `${workOf(head).kind}/${head.inputs.extractable}/${fillsExistingKeys(head)}`,
+  );
+  return [...alike.values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return [];
+    return finalSentences({
+      ...first,
+      differences: summed([first, ...others].flatMap((head) => head.differences ?? [])),
+    });
+  });
+}
+
+function summed(differences: readonly CountedDifference[]): readonly CountedDifference[] {
+  const alike = groupBy(
+    differences,
+    ({ object, attribute, from, reason }) => `${object}/${attribute}/${from}/${reason}`,
+  );
+  return [...alike.values()].flatMap((group) =>
+    group.slice(0, 1).map((first) => ({ ...first, count: group.reduce((sum, { count }) => sum + count, 0) })),
+  );
+}
+
+/** Leaves out the differences that `finalSentences` has, and those that every import has. */
+export const notableDifferences = ({ differences = [] }: PlanHead): readonly string[] =>
+  differenceSentences(
+    differences.filter((each) => ![isLocking, isLostUse, isOwnFormat, isOfEveryImport].some((is) => is(each))),
+  );
+
+/** Sums up the notes about the items that move, except those that only repeat what the plan is for. */
+export function notableNotes({ items }: Plan, noun: string): readonly string[] {
+  const summary = new KeyNotes(noun);
+  for (const item of items)
+    if (item.action === 'move')
+      summary.add(
+        itemName(item),
+        item.notes.filter((note) => !isRoutineNote(note)),
+      );
+  return summary.sentences;
+}
+
+type Declarations = Readonly<Record<string, { readonly description?: unknown; readonly default?: unknown } | null>>;
+
+export const declaredInputs = (head: PlanHead): Declarations =>
+  (pinnedDocument(head) as { readonly inputs?: Declarations } | null)?.inputs ?? {};
+
+/** Many playbooks choose the keys of the demo unless they get a prefix. Returns a sentence if that leaves keys out. */
+export function defaultPrefixSentences({ inputs, leftOutByDefault }: PlanHead): readonly string[] {
+  if (leftOutByDefault === undefined) return [];
+  return [
+    `The default of prefix, ${JSON.stringify(inputs.prefix)}, is in force, and leaves out ${quantity(leftOutByDefault, 'key')}. To choose other keys, use -i prefix=TEXT with the beginning of their labels.`,
+  ];
+}

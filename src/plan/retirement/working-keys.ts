@@ -1,0 +1,67 @@
+/** Says in a plan, and in the text that approvers sign, which of its keys cannot be switched off. */
+import type { BoundDevice } from '../../device/adapter.ts';
+import { quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
+import { type KeyRecord, shownName } from '../../keys/key-record.ts';
+import { NO_WARNING } from '../../keys/working-key.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import { doubtsAbout, usesSinceStep2 } from '../../ledger/usage-record.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import type { Playbook } from '../../playbook/model.ts';
+import { refOn } from '../../proof/material.ts';
+
+const NAMED = 3;
+
+interface Planning {
+  readonly playbook: Playbook;
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  readonly ledger: Ledger;
+}
+
+/** `items` are those that the plan retires on a statement. */
+export async function workingKeysIn(
+  items: readonly PlanItem[],
+  { playbook: { over, each }, devices, ledger }: Planning,
+): Promise<NonNullable<PlanHead['workingKeys']>> {
+  const isStating = each.some(({ spec }) => spec.establishes === 'unused');
+  const statements = [...groupBy(items, ({ unused }) => unused)].map(([text, group]) => {
+    const names = recordsOf(group).map(shownName);
+    const [keeps, has] = names.length === 1 ? ['keeps', 'has'] : ['keep', 'have'];
+    const fate = isStating ? `${keeps} working, so ${NO_WARNING}` : `${has} worked until now`;
+    return `${quantity(names.length, 'key')} (${firstNames(names, NAMED)}) cannot be switched off, and ${fate}. The operator says that no application uses ${names.length === 1 ? 'it' : 'them'}: "${text}"`;
+  });
+  const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
+  const doubts = source === undefined ? [] : await logNotes(source, isStating ? [] : recordsOf(items), ledger);
+  const uses = source === undefined ? [] : await loggedUses(source, recordsOf(items), ledger);
+  return { count: items.length, sentences: [...statements, ...uses, ...doubts] };
+}
+
+/** A new statement has answered these uses, but the data that they have produced may still exist. */
+async function loggedUses(source: BoundDevice, keys: readonly KeyRecord[], ledger: Ledger): Promise<readonly string[]> {
+  const record = await ledger.readUsage(source.device);
+  const uses = record === null ? [] : usesSinceStep2(record, ledger.loggedStatementsOf(source.description.serial));
+  const sentences: string[] = [];
+  for (const key of uses.length === 0 ? [] : keys) {
+    const { handle } = await source.device.read(refOn(source, { ...key.locator, fingerprint: null }), { kcv: false });
+    const use = uses.find((each) => each.handle === handle);
+    if (use !== undefined)
+      sentences.push(`${shownName(key)} was in use after an earlier step 2: the audit log shows that ${use.text}.`);
+  }
+  return sentences;
+}
+
+const recordsOf = (items: readonly PlanItem[]): readonly KeyRecord[] =>
+  items.flatMap(({ source }) => (source.kind === 'key' ? source.record : []));
+
+/** Says what the audit log cannot show since step 2 of these keys. Without keys, it speaks of the log as it is now. */
+export async function logNotes(
+  { device, settings }: BoundDevice,
+  keys: readonly Pick<KeyRecord, 'locator' | 'kcv'>[],
+  ledger: Ledger,
+): Promise<readonly string[]> {
+  const record = await ledger.readUsage(device);
+  if (record === null) return [];
+  const positions = keys.map((key) => ledger.find(key)?.unused?.logPosition ?? 0);
+  return doubtsAbout(settings.name, record, Math.min(record.position, ...positions));
+}

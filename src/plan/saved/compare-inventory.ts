@@ -1,0 +1,280 @@
+/** Finds out what has changed on the devices since a plan was made. */
+
+import { arrivalOf } from '../../device/action-spec.ts';
+import type { BoundDevice, Outputs } from '../../device/adapter.ts';
+import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { FingerprintMethod } from '../../keys/fingerprint.ts';
+import {
+  ATTRIBUTE_NAMES,
+  attributeFromKebab,
+  isKeyRef,
+  isOtherKcv,
+  type KeyRecord,
+  type KeyRef,
+  kebabName,
+  locatorDigest,
+  locatorName,
+  shownName,
+} from '../../keys/key-record.ts';
+import { HIDDEN, RESTRICTION_NAMES } from '../../keys/restrictions.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
+import type { Playbook, Scope } from '../../playbook/model.ts';
+import { decideItems } from '../decide-items.ts';
+import type { MakePlanOptions } from '../make-plan.ts';
+import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';
+import { routesOf } from '../steps/routes.ts';
+import { type PreviewOptions, previewContext } from '../steps/step-preview.ts';
+
+/**
+ * Compares the devices that are in use with those of the plan. Throws `plan-devices` with a list of all differences.
+ * Names may differ, because the serial number identifies a device.
+ */
+export function checkPlanDevices(head: Pick<PlanHead, 'devices'>, devices: ReadonlyMap<string, BoundDevice>): void {
+  const differences = head.devices.flatMap((planned) => {
+    const bound = devices.get(planned.role);
+    if (bound === undefined) {
+      return [`no device is bound to ${planned.role}`];
+    }
+    const { description } = bound;
+    return (['serial', 'adapter', 'trust'] as const).flatMap((what) =>
+      description[what] === planned[what]
+        ? []
+        : [`${planned.role} has ${what} "${description[what]}" and the plan was made for "${planned[what]}"`],
+    );
+  });
+  if (differences.length > 0) {
+    throw new KeyferryError(
+      'plan-devices',
+      `The plan was made for other devices; nothing was done: ${differences.join('; ')}`,
+    );
+  }
+}
+
+export interface InventoryComparison {
+  /** Maps the index of an item to the reason why it is not as planned. Contains only items that should move. */
+  readonly stale: ReadonlyMap<number, string>;
+  /** Labels of keys, or paths of files, that the playbook selects now but the plan does not contain. */
+  readonly appeared: readonly string[];
+  /** The indexes of keys that should move and that the target has already, for example from an earlier run. */
+  readonly arrived: ReadonlySet<number>;
+  /** Maps keys to their copies on the target. The run has nothing left to do with these keys. */
+  readonly finished: ReadonlyMap<number, ArrivedCopy>;
+}
+
+/** For plans that were just made. */
+export const UNCHANGED: InventoryComparison = {
+  stale: new Map(),
+  appeared: [],
+  arrived: new Set(),
+  finished: new Map(),
+};
+
+/**
+ * Compares the devices with the plan. Changes nothing. `playbook` is the one that the plan contains. Rejects if the
+ * inventory of the source device fails.
+ */
+export async function compareInventory(
+  plan: Plan,
+  devices: ReadonlyMap<string, BoundDevice>,
+  playbook: Playbook,
+  { onInventory, ledger }: Pick<MakePlanOptions, 'onInventory' | 'ledger'> = {},
+): Promise<InventoryComparison> {
+  const { over } = playbook;
+  if (over === null) return UNCHANGED;
+  const { changes, appeared } =
+    over.kind === 'keys'
+      ? await compareKeys(plan, over, { devices, playbook, onInventory })
+      : await compareFiles(plan, over);
+  const planned = plan.items.filter(({ action }) => action === 'move');
+  // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
+  const unchanged = planned.filter(({ index, isUnproven }) => changes[index]?.isSameKey !== false && !isUnproven);
+  const copies =
+    over.kind === 'keys'
+      ? await copiesOnTarget(plan.head, unchanged, { devices, playbook, ledger })
+      : UNCHANGED.finished;
+  // If no step brings the key to the target, for example because the plan retires it, the run itself finds out what is
+  // left to do.
+  const finished = new Map([...copies].filter(([index, { key }]) => key !== null || (changes[index] ?? null) !== null));
+  const stale = planned.flatMap(({ index }): [number, string][] => {
+    const change = changes[index] ?? null;
+    return change === null || finished.has(index) ? [] : [[index, change.text]];
+  });
+  return { stale: new Map(stale), appeared, arrived: new Set(copies.keys()), finished };
+}
+
+/** Returns what is left of a stored plan, to show it. The run itself gets the plan as it was reviewed. */
+export function remainingPlan(plan: Plan, { stale, arrived }: InventoryComparison): Plan {
+  if (stale.size + arrived.size === 0) return plan;
+  const { head } = plan;
+  const done = workOf(head).kind === 'move' ? 'already on the target' : 'done since the plan was made';
+  const items = plan.items.map((item): PlanItem => {
+    if (arrived.has(item.index)) return { ...item, action: 'duplicate', reason: done };
+    const change = stale.get(item.index);
+    return change === undefined
+      ? item
+      : { ...item, action: 'skip', reason: `changed since the plan was made: ${change}` };
+  });
+  const summary = summaryOf(items);
+  const estimateSeconds = Math.ceil((head.estimateSeconds * summary.move) / head.summary.move);
+  return { head: { ...head, summary, estimateSeconds }, items };
+}
+
+/**
+ * Finds keys of the plan that are on the target now. For this, the devices preview the steps again, as the planner did.
+ * Returns a map from the index of the item to its copy or successor.
+ */
+export async function copiesOnTarget(
+  head: Pick<PlanHead, 'inputs' | 'salt' | 'fingerprinted'>,
+  items: readonly PlanItem[],
+  { devices, playbook, ledger }: Pick<PreviewOptions, 'devices' | 'playbook' | 'ledger'>,
+): Promise<ReadonlyMap<number, ArrivedCopy>> {
+  const context = previewContext({
+    playbook,
+    devices,
+    salt: saltOf(head),
+    routes: routesOf(playbook),
+    ledger,
+    planScope: { inputs: head.inputs, steps: {} },
+  });
+  const keys = items.filter(({ source }) => source.kind === 'key');
+  const copies = new Map<number, ArrivedCopy>();
+  for await (const { candidate, draft } of decideItems(keys, context)) {
+    if (draft.action !== 'duplicate') continue;
+    const { key, isReplaced } = arrivedKey(draft.scope, playbook);
+    copies.set(candidate.index, { key, isReplaced, comparedBy: draft.comparedBy });
+  }
+  return copies;
+}
+
+export interface ArrivedCopy {
+  /** Null if the copy has another name, so that no step uses it. */
+  readonly key: KeyRef | null;
+  /** True if the key is the successor of the source key, and not a copy. */
+  readonly isReplaced: boolean;
+  /** See `Draft`. */
+  readonly comparedBy?: FingerprintMethod;
+}
+
+function arrivedKey({ steps }: Scope, { each }: Playbook): ArrivedCopy {
+  for (const { id, spec } of each) {
+    const key = (steps[id] as Outputs | undefined)?.[arrivalOf(spec)?.key ?? ''];
+    if (isKeyRef(key)) return { key, isReplaced: spec.role?.kind === 'replace' };
+  }
+  return { key: null, isReplaced: false };
+}
+
+const saltOf = (head: Pick<PlanHead, 'salt' | 'fingerprinted'>): Uint8Array | null =>
+  head.fingerprinted ? new Uint8Array(Buffer.from(head.salt, 'hex')) : null;
+
+interface Change {
+  readonly text: string;
+  /**
+   * True if nothing shows that the source now has another key in its place. A copy of the planned key is then still a
+   * good copy.
+   */
+  readonly isSameKey: boolean;
+}
+
+interface Changes {
+  /** For each item in plan order: how it has changed, or null if it has not. */
+  readonly changes: readonly (Change | null)[];
+  readonly appeared: readonly string[];
+}
+
+/** The keys are read with the plan's salt, so that equal keys have equal fingerprints. */
+async function compareKeys(
+  { head, items }: Plan,
+  over: OverKeys,
+  { devices, playbook, onInventory }: Pick<MakePlanOptions, 'devices' | 'playbook' | 'onInventory'>,
+): Promise<Changes> {
+  const salt = saltOf(head);
+  const keys = await readSourceKeys(over, { playbook, devices, inputs: head.inputs, salt });
+  onInventory?.(keys.map(({ record }) => record));
+  /** Keys that are not matched with an item yet, by their digest. Several copies of one key have the same digest. */
+  const unmatched = groupBy(keys, ({ record }) => locatorDigest(record.locator));
+  const byName = new Map(keys.map((key) => [locatorName(key.record.locator), key.record]));
+  const changes = items.map(({ source }): Change | null => {
+    if (source.kind !== 'key') return null;
+    const { record } = source;
+    // A planned key that `where` no longer selects was changed, not deleted.
+    const key = unmatched.get(locatorDigest(record.locator))?.shift();
+    if (key !== undefined) {
+      const text = key.isAmbiguous
+        ? 'another object has the same class, type, id and label, and the two cannot be told apart'
+        : keyDifference(record, key.record);
+      return text === null ? null : { text, isSameKey: !key.isAmbiguous };
+    }
+    const namesake = byName.get(locatorName(record.locator));
+    if (namesake === undefined) return { text: 'it is no longer on the device', isSameKey: true };
+    if (!mayBe(record, namesake))
+      return { text: 'another key now has its class, type, id and label', isSameKey: false };
+    unmatched.delete(locatorDigest(namesake.locator));
+    return { text: 'it has lost the uses by which keyferry recognises it', isSameKey: true };
+  });
+  const appeared = [...unmatched.values()].flat().filter(({ isChosen }) => isChosen && head.keyList === undefined);
+  return { changes, appeared: appeared.map(({ record }) => record.label || shownName(record)) };
+}
+
+/** True if the key may be the planned one, although it can no longer be compared. */
+const mayBe = (planned: KeyRecord, { locator, kcv }: KeyRecord): boolean =>
+  planned.locator.fingerprint !== null && locator.fingerprint === null && !isOtherKcv(planned.kcv, kcv);
+
+/** Returns how the key has changed, or null if it has not. */
+export function keyDifference(planned: KeyRecord, record: KeyRecord): string | null {
+  const changes: string[] = [];
+  const compare = (name: string, was: unknown, is: unknown): void => {
+    if (was !== is) {
+      changes.push(`${name} was ${was ?? 'absent'} and is ${is ?? 'absent'}`);
+    }
+  };
+  // Plans of earlier releases lack the length and the curve of some keys.
+  compare('its length', planned.bits || record.bits, record.bits);
+  compare('its curve', planned.curve ?? record.curve, record.curve);
+  compare('its KCV', planned.kcv, record.kcv);
+  for (const name of ATTRIBUTE_NAMES) {
+    compare(kebabName(name), planned.attributes[name], record.attributes[name]);
+  }
+  for (const name of RESTRICTION_NAMES) {
+    // The quorum of a key never changes, so a failure to read it again is no difference.
+    if (name === 'quorum' && [planned, record].some((key) => key.restrictions?.quorum === HIDDEN)) continue;
+    // They are compared with the attributes above.
+    if (attributeFromKebab(name) === undefined)
+      compare(name, planned.restrictions?.[name], record.restrictions?.[name]);
+  }
+  compare('exportable', planned.exportable, record.exportable);
+  return changes.length === 0 ? null : changes.join('; ');
+}
+
+async function compareFiles({ head, items }: Plan, over: OverFiles): Promise<Changes> {
+  const { files } = await itemFiles(over, { inputs: head.inputs, steps: {} });
+  const left = new Map(files.map((file) => [file.path, file]));
+  const changes = items.map(({ source }): Change | null => {
+    const text = fileChange(source, left, over);
+    return text === null ? null : { text, isSameKey: false };
+  });
+  return { changes, appeared: [...left.keys()] };
+}
+
+/**
+ * Returns how the file has changed, or null if it has not. Takes it from `left`, so that the new files remain there.
+ */
+function fileChange(source: PlanItem['source'], left: Map<string, SourceFile>, over: OverFiles): string | null {
+  if (source.kind !== 'file') return null;
+  const file = left.get(source.path);
+  left.delete(source.path);
+  if (file === undefined) return over.isManifest ? 'the manifest no longer lists it' : 'the file no longer exists';
+  return file.problem ?? fileDifference(source, file);
+}
+
+type FileFacts = Pick<SourceFile, 'size' | 'row'>;
+
+export function fileDifference(source: FileFacts, file: FileFacts): string | null {
+  if (file.size !== source.size) return `the file had ${source.size} bytes and has ${file.size}`;
+  if (file.row?.modified !== source.row?.modified) return `the file was changed at ${file.row?.modified}`;
+  const columns = Object.keys({ ...file.row?.values, ...source.row?.values });
+  const changed = columns.filter((column) => file.row?.values[column] !== source.row?.values[column]);
+  return changed.length === 0 ? null : `its row in the manifest has changed: ${changed.join(', ')}`;
+}

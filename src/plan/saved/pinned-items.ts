@@ -1,0 +1,95 @@
+/** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
+import { locatorName } from '../../keys/key-record.ts';
+import { newNameInWords } from '../../plan-model/key-list.ts';
+import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
+import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { releaseField } from '../../plan-model/release-field.ts';
+import { fileDifference, keyDifference } from './compare-inventory.ts';
+
+export interface Pin {
+  /** The new plan has the same devices, inputs and salt. */
+  readonly head: PlanHead;
+  readonly mayExpose: boolean;
+  /** Returns null if the new plan may have the item as it is. */
+  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
+  /** True if the saved plan has promised this key under its old id. */
+  keepsId(item: Pick<PlanItem, 'key'>): boolean;
+  /** Returns the promised items of which a new plan has nothing under the same name. */
+  missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
+  /** Frees the memory. The other functions throw afterwards. */
+  release(): void;
+}
+
+export const APPEARED = 'it is new since the plan was made';
+
+const nameOf = ({ source }: PlanItem): string =>
+  source.kind === 'key' ? locatorName(source.record.locator) : source.path;
+
+const changed = (how: string): Pick<PlanItem, 'action' | 'reason'> => ({
+  action: 'block',
+  reason: `it has changed since the plan was made: ${how}`,
+});
+
+/** The items of a saved stage, arranged for the questions that a pin answers. */
+interface SavedItems {
+  readonly all: readonly PlanItem[];
+  readonly promised: ReadonlySet<PlanItem>;
+  /** The key of an item covers the fingerprint, which is the same as long as the salt is. */
+  readonly byKey: ReadonlyMap<string, PlanItem>;
+  /** The names of all items. They are collected only when an item with an unknown key appears. */
+  names?: ReadonlySet<string>;
+}
+
+export function pinOf(stage: SavedStage): Pin {
+  const held = { savedItems: savedItemsOf(stage) };
+  return {
+    head: stage.plan.head,
+    mayExpose: mayExpose(stage),
+    objection: (item) => objectionTo(item, held.savedItems),
+    keepsId: ({ key }) => hasOldId(held.savedItems, key),
+    missingFrom: (present) => missingItems(held.savedItems, present),
+    release: () => releaseField(held, 'savedItems'),
+  };
+}
+
+function savedItemsOf(stage: SavedStage): SavedItems {
+  const all = stage.plan.items;
+  return { all, promised: new Set(promisedItems(stage)), byKey: new Map(all.map((item) => [item.key, item])) };
+}
+
+function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {
+  const saved = byKey.get(key);
+  return saved?.source.kind === 'key' && promised.has(saved) && saved.source.newName?.id === undefined;
+}
+
+function objectionTo(item: PlanItem, savedItems: SavedItems): Pick<PlanItem, 'action' | 'reason'> | null {
+  if (item.action === 'duplicate' || item.action === 'skip') return null;
+  const saved = savedItems.byKey.get(item.key);
+  if (saved === undefined) {
+    savedItems.names ??= new Set(savedItems.all.map(nameOf));
+    return savedItems.names.has(nameOf(item))
+      ? changed('another key now has its class, type, id and label')
+      : { action: 'skip', reason: APPEARED };
+  }
+  if (item.action === 'block') return null;
+  if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
+  const how = differenceOf(saved.source, item.source);
+  return how === null ? null : changed(how);
+}
+
+function missingItems({ promised }: SavedItems, present: readonly PlanItem[]): readonly PlanItem[] {
+  // The key of an item covers its name, so names are needed only for the items with other keys.
+  const keys = new Set(present.map(({ key }) => key));
+  const unseen = [...promised].filter(({ key }) => !keys.has(key));
+  const found = new Set(unseen.length === 0 ? [] : present.map(nameOf));
+  return unseen.filter((item) => !found.has(nameOf(item)));
+}
+
+function differenceOf(was: PlanItem['source'], is: PlanItem['source']): string | null {
+  if (was.kind === 'file' && is.kind === 'file') return fileDifference(was, is);
+  if (was.kind !== 'key' || is.kind !== 'key') return 'it is another kind of item';
+  if (was.mechanism !== undefined && was.mechanism !== is.mechanism)
+    return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
+  if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
+  return keyDifference(was.record, is.record);
+}

@@ -1,0 +1,237 @@
+/** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
+
+import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
+import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../../keys/key-record.ts';
+import { hasFixedUses } from '../../keys/working-key.ts';
+import type { TrustStatement } from '../../ledger/current-migration.ts';
+import { addTo } from '../../lists-by-key.ts';
+import {
+  type KeyList,
+  type KeyRow,
+  type Listing,
+  type NamedObject,
+  namedKey,
+  namedSuccessorIn,
+  statementOf,
+  trustStatementOf,
+} from '../../plan-model/key-list.ts';
+import type { Playbook } from '../../playbook/model.ts';
+import { nearest } from '../../schema/nearest.ts';
+import { isInWave } from './read-key-list.ts';
+
+/** A list with thousands of wrong rows has one cause, which the first rows show. */
+const MAX_PROBLEMS = 10;
+
+export interface ListedKeys {
+  /** The keys of the list's wave, by their `locatorName`. The public key of a listed pair is listed too. */
+  readonly found: ReadonlyMap<string, Listing>;
+  /** The mistakes in the rows of all waves. */
+  readonly problems: readonly string[];
+  /** True if a row names no secret or private key, so that it may name another object. */
+  readonly hasOtherRows: boolean;
+}
+
+/** The name under which `found` has an object that is no key. Objects with one name share their row. */
+export const listedName = ({ class: kind, id, label }: NamedObject): string => [kind, id, label].join('/');
+
+/** Takes a `listedName` apart. Returns null for a `locatorName`, which has more parts. */
+export function objectIn(name: string): NamedObject | null {
+  const [kind = '', id = '', label = '', ...more] = name.split('/');
+  return more.length === 0 ? { class: kind, id, label } : null;
+}
+
+interface Matching {
+  readonly device: string;
+  /** The keys that were destroyed. A row may still name them. */
+  readonly formerKeys?: readonly Locator[];
+  /**
+   * Only for a migration: the objects that do not move together with a key. A row matches such an object only if the
+   * row matches no key.
+   */
+  readonly objects?: readonly NamedObject[];
+}
+
+type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'> &
+  Partial<Pick<KeyRecord, 'attributes' | 'isOnFixedDevice'>>;
+
+/** `keys` are all objects of the device. */
+export function listedKeys(
+  list: KeyList,
+  keys: readonly PresentKey[],
+  { device, formerKeys = [], objects }: Matching,
+): ListedKeys {
+  const present = keys.map(namedKey);
+  if ('found' in list) {
+    const isLeftOut = ({ locator, attributes = {}, isOnFixedDevice }: PresentKey): boolean =>
+      locator.class === 'public' && hasFixedUses({ attributes, isOnFixedDevice });
+    const taken = list.skipsFixedHalves ? keys.filter((key) => !isLeftOut(key)).map(namedKey) : present;
+    return { found: withHalves(list.found, taken), problems: [], hasOtherRows: false };
+  }
+  const [index, former, others] = [indexOf(present), indexOf(formerKeys), indexOf(objects ?? [])];
+  const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
+  let hasOtherRows = false;
+  const found = new Map<string, Listing>();
+  const rowsByName = new Map<string, KeyRow>();
+  /** Maps the label of a key with versions to the row that names the whole key. */
+  const wholeKeys = new Map<string, KeyRow>();
+  const problems: string[] = [];
+  let mistakes = 0;
+  const refuse = (row: KeyRow, problem: () => string): void => {
+    mistakes += 1;
+    if (mistakes <= MAX_PROBLEMS) problems.push(`${row.place}: ${problem()}`);
+  };
+  for (const row of list.rows) {
+    // A YubiHSM lists the certificate of a key among its keys, often with the same label and id.
+    const namesakes = matchesOf(row, index);
+    const keysOnly = namesakes.filter((each) => !certificates.has(each));
+    const matches = keysOnly.length > 0 ? keysOnly : namesakes;
+    const names = new Set(matches.map(locatorName));
+    const [key] = matches;
+    const { newName, wave, columns } = row;
+    if (objects !== undefined && (key === undefined || key.class === 'public')) {
+      hasOtherRows = true;
+      const isDestroyed = matchesOf(row, former).length > 0;
+      const named = isDestroyed
+        ? []
+        : matchesOf(row.class === 'public' ? { ...row, class: 'public-key' } : row, others);
+      for (const object of isInWave(row, list.wave) ? named : [])
+        found.set(listedName(object), { newName, wave, columns });
+      // Public keys and certificates go with their private keys.
+      const owner = { ...row, class: 'private' };
+      const isOwned = row.class === 'certificate' && [index, former].some((all) => matchesOf(owner, all).length > 0);
+      if (named.length > 0 || row.class === 'public' || isOwned) continue;
+    }
+    if (key === undefined) {
+      if (matchesOf(row, former).length === 0) refuse(row, () => noMatch(row, present, device));
+      continue;
+    }
+    if (names.size > 1) {
+      const ids = matches.slice(0, 3).map(({ type, id }) => `${type} with ${id === '' ? 'no id' : `id ${id}`}`);
+      refuse(
+        row,
+        () =>
+          `${names.size} keys on ${device} are ${inWords(row)} (${ids.join(', ')}); give the row a label, an id and a class`,
+      );
+      continue;
+    }
+    const name = locatorName(key);
+    const newLabel = newName?.label === undefined ? null : `new ${key.class} ${newName.label}`;
+    const [same, rival] = [rowsByName.get(name), rowsByName.get(newLabel ?? '')];
+    if (same !== undefined) refuse(row, () => `the row names the same key as ${same.place}; delete one of them`);
+    else if (rival !== undefined) refuse(row, () => `${rival.place} has the new label "${newName?.label}" too`);
+    rowsByName.set(name, same ?? row);
+    if (newLabel !== null) rowsByName.set(newLabel, rival ?? row);
+    if (isInWave(row, list.wave)) found.set(name, { newName, wave, columns });
+    if (key.versions !== undefined && namesLabel(row, key.label)) wholeKeys.set(labelText(key.label) ?? '', row);
+  }
+  for (const key of wholeKeys.size === 0 ? [] : present) {
+    const row = wholeKeys.get(key.versionOf ?? '');
+    if (row === undefined || key.versionOf === undefined || rowsByName.has(locatorName(key))) continue;
+    const label = row.newName?.label?.concat((labelText(key.label) ?? '').slice(key.versionOf.length));
+    const rival = rowsByName.get(`new ${key.class} ${label}`);
+    if (label !== undefined && rival !== undefined)
+      refuse(rival, () => `a later version of the key in ${row.place} gets the new label "${label}" too`);
+    const { wave, columns } = row;
+    if (isInWave(row, list.wave))
+      found.set(locatorName(key), { newName: label === undefined ? undefined : { label }, wave, columns });
+  }
+  if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
+  return { found: withHalves(found, present), problems, hasOtherRows };
+}
+
+/** True if the row has the label, in hex. A row with only an id, or with `LABEL:v1`, names a single version. */
+const namesLabel = ({ name, label = name }: KeyRow, hex: string): boolean =>
+  label !== undefined && formsOfName(label)[0] === formsOfKey({ label: hex, id: '' })[0];
+
+function indexOf<Key extends NamedObject>(keys: readonly Key[]): ReadonlyMap<string, readonly Key[]> {
+  const index = new Map<string, Key[]>();
+  for (const key of keys) {
+    for (const form of [...formsOfKey(key), ...formsOfOldest(key)]) addTo(index, form, key);
+    // Many keys can have one label or one id, and a row with both must not search through them.
+    addTo(index, formsOfKey(key).join(), key);
+  }
+  return index;
+}
+
+function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
+  if (name !== undefined) return formsOfName(name);
+  return [[...(label === undefined ? [] : formsOfName(label).slice(0, 1)), ...(id ? [`id ${id}`] : [])].join()];
+}
+
+export interface FoundRow {
+  /** Empty if the row has no wave. */
+  readonly wave: string;
+  readonly newName: Listing['newName'];
+  readonly namedSuccessor: string | undefined;
+  readonly statement: string | undefined;
+  readonly trust: TrustStatement | undefined;
+}
+
+function trustIn(row: KeyRow): TrustStatement | undefined {
+  const text = trustStatementOf(row);
+  if (text === undefined) return undefined;
+  const name = row.id ?? row.label ?? row.name ?? '';
+  return { name, forms: formsOfName(name), text };
+}
+
+/** Returns a function that finds the row of a key in any wave, without a device. */
+export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undefined {
+  const rows = new Map<string, FoundRow>();
+  /** The rows with a label and an id, by their label. Later versions have other ids. */
+  const labelled = new Map<string, FoundRow>();
+  for (const row of 'rows' in list ? list.rows : []) {
+    const found = {
+      wave: row.wave ?? '',
+      newName: row.newName,
+      namedSuccessor: namedSuccessorIn(row),
+      statement: statementOf(row),
+      trust: trustIn(row),
+    };
+    for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
+    if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);
+  }
+  return (key) => {
+    const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
+    const forms = [formsOfKey(key).join(), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
+    const [row] = forms.flatMap((form) => rows.get(`${key.class}/${form}`) ?? rows.get(`/${form}`) ?? []);
+    return row ?? whole.map((form) => labelled.get(form))[0];
+  };
+}
+
+/** The two halves of a pair are one key, unless the row asks for the public one. */
+function matchesOf<Key extends NamedObject>(row: KeyRow, index: ReadonlyMap<string, readonly Key[]>): readonly Key[] {
+  const all = [...new Set(formsOfRow(row).flatMap((form) => index.get(form) ?? []))].filter(
+    (key) => (row.class ?? key.class) === key.class,
+  );
+  const others = all.filter((key) => key.class !== 'public');
+  return others.length > 0 ? others : all;
+}
+
+function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
+  const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));
+  const halves = keys.filter((key) => key.class === 'public' && pairs.has(pairOf(key)));
+  if (halves.length === 0) return found;
+  return new Map([...halves.map((key) => [locatorName(key), {}] as const), ...found]);
+}
+
+const inWords = ({ name, label = name, id }: KeyRow): string =>
+  [label === undefined ? '' : `"${label}"`, id === undefined ? '' : `id ${id}`].filter(Boolean).join(' with ');
+
+function noMatch(row: KeyRow, keys: readonly Locator[], device: string): string {
+  const fact = `${device} has no ${row.class === undefined ? '' : `${row.class} `}key ${inWords(row)}`;
+  const withoutZeros = (text: string): string => text.replace(/^0+/, '');
+  const label = row.label ?? row.name;
+  const labels = keys.flatMap((key) => labelText(key.label) ?? []);
+  const padded =
+    keys.find(({ id }) => id !== row.id && withoutZeros(id) === withoutZeros(row.id ?? '-'))?.id ??
+    labels.find((each) => each !== label && withoutZeros(each) === label);
+  if (padded !== undefined) return `${fact}; a spreadsheet may have turned ${padded} into a number`;
+  const near = label === undefined ? undefined : nearest(label, labels);
+  if (near === undefined) return fact;
+  return near === label ? `${fact}; the key with this label has another id or class` : `${fact}; did you mean ${near}?`;
+}
+
+/** True if the playbook cannot rename its items. Packed files and receipts identify a key by its name on the source. */
+export const keepsNames = ({ each, over }: Playbook): boolean =>
+  (over?.kind === 'keys' && over.isObjects === true) ||
+  each.some(({ spec }) => spec.establishes === 'packed' || spec.establishes === 'receipt');

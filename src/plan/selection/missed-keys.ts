@@ -1,0 +1,49 @@
+/**
+ * Finds the keys that a run has left out although its playbook asks for all of them, with `complete` in its policy. A
+ * backup does so. With `not-empty`, a playbook asks for at least one.
+ */
+
+import { isAlreadyThere, type StoredItem } from '../../journal/journal.ts';
+import { pinnedDocument } from '../../plan-model/digest.ts';
+import type { PlanHead } from '../../plan-model/model.ts';
+import { nounOf, verbsOf } from '../../plan-model/work.ts';
+import type { Playbook } from '../../playbook/model.ts';
+
+type RecordedItem = Pick<StoredItem, 'item' | 'state' | 'reason'>;
+type Plan = Partial<Pick<PlanHead, 'document'>>;
+
+const hasPolicy = (playbook: unknown, name: 'complete' | 'not-empty'): boolean =>
+  (playbook as { readonly policy?: Readonly<Record<string, unknown>> | null } | null)?.policy?.[name] === true;
+
+/** True if the playbook sets `complete: true` in its policy. A key that the run leaves out then counts as missed. */
+export const asksForAll = ({ document = null }: Plan): boolean => hasPolicy(pinnedDocument({ document }), 'complete');
+
+/** A key that was there already is not missed. */
+export const missedCount = (plan: Plan, skippedBy: Readonly<Record<'cannotLeave' | 'leftOut', number>>): number =>
+  asksForAll(plan) ? skippedBy.cannotLeave + skippedBy.leftOut : 0;
+
+export const isMissed = (plan: Plan, stored: RecordedItem): boolean =>
+  stored.state === 'skipped' && !isAlreadyThere(stored) && asksForAll(plan);
+
+/** Returns the first missed keys, at most `limit`. `skipped`: all items that the run has skipped. */
+export async function missedKeys<Item extends RecordedItem>(
+  plan: Plan,
+  skipped: AsyncIterable<Item>,
+  limit: number,
+): Promise<readonly Item[]> {
+  const missed: Item[] = [];
+  if (limit === 0 || !asksForAll(plan)) return missed;
+  for await (const stored of skipped) if (isMissed(plan, stored) && missed.push(stored) === limit) break;
+  return missed;
+}
+
+/** Returns why a plan must not run at all. A run that asks for all keys names those that it leaves out, and fails. */
+export function emptyPlanBlocks({ document }: Playbook, plan: Pick<PlanHead, 'summary' | 'each'>): readonly string[] {
+  const { total, move, duplicate } = plan.summary;
+  if (!hasPolicy(document, 'not-empty') || move + duplicate > 0) return [];
+  const [noun, { will }] = [nounOf(plan), verbsOf(plan)];
+  if (total === 0) return [`no ${noun} was found, so none would ${will}; check the inputs and the devices file`];
+  return hasPolicy(document, 'complete')
+    ? []
+    : [`no ${noun} would ${will}, and none is there already; keyferry plan shows the reason for each`];
+}

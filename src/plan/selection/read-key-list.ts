@@ -1,0 +1,258 @@
+/** Reads the file of `--keys`: a workbook (xlsx), CSV, or one name or PKCS#11 URI in each line. */
+import { basename } from 'node:path';
+import { hexDigits } from '../../encoding/hex.ts';
+import { isPkcs11Uri, parsePkcs11Uri } from '../../encoding/pkcs11-uri.ts';
+import { quantity } from '../../encoding/quantities.ts';
+import { namesAndMore } from '../../encoding/wording.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { Problems, summarise } from '../../errors/problems.ts';
+import { labelHex, labelText } from '../../keys/key-record.ts';
+import { groupBy } from '../../lists-by-key.ts';
+import { areNumbered, isSuccessorColumn, isTrustColumn, type KeyList, type KeyRow } from '../../plan-model/key-list.ts';
+import { suggestion } from '../../schema/nearest.ts';
+import { readNamedFile } from '../../storage/read-file.ts';
+import {
+  cellAddress,
+  columnOf,
+  csvTable,
+  isWorkbook,
+  type Table,
+  type TableCell,
+  type TableRow,
+} from '../../storage/table.ts';
+import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
+
+/** Enough for 100,000 keys with many columns. */
+const MAX_BYTES = 64 * 1024 * 1024;
+/** Every cell is stored in the plan and the journal. */
+const MAX_CELL_CHARACTERS = 1024;
+const MAX_NAMED_ROWS = 10;
+
+/** Each column with the titles that people give it. */
+const TITLES = {
+  label: ['label', 'key label', 'name', 'key name', 'key', 'uri'],
+  id: ['id', 'key id'],
+  class: ['class'],
+  newLabel: ['new label', 'new name'],
+  newId: ['new id'],
+  wave: ['wave'],
+} as const;
+type Columns = Readonly<Record<keyof typeof TITLES, number>>;
+
+const URI_CLASSES: Readonly<Record<string, string>> = { 'secret-key': 'secret', cert: 'certificate' };
+
+function columnsIn(titles: readonly string[]): Columns | null {
+  const columns = Object.fromEntries(
+    Object.entries(TITLES).map(([name, names]) => [name, columnOf(titles, names)]),
+  ) as Columns;
+  return Math.max(columns.label, columns.id) >= 0 ? columns : null;
+}
+
+export interface ListChoice {
+  /** The sheet of a workbook. Default: the only visible one that has a list. */
+  readonly sheet?: string | undefined;
+  /** Selects the rows of one wave. */
+  readonly wave?: string | undefined;
+}
+
+interface Reading {
+  readonly file: string;
+  readonly problems: Problems;
+  /** Parts of sentences, each about something that people may not expect from a look at the list. */
+  readonly notes: string[];
+}
+
+/** Rejects with `file-unreadable`, or `manifest-invalid` with every mistake. */
+export async function readKeyList(
+  file: string,
+  { sheet, wave }: ListChoice,
+): Promise<Extract<KeyList, { file: string }>> {
+  const problems = new Problems();
+  const reading: Reading = { file, problems, notes: [] };
+  const start = { file, line: 1, column: 1 };
+  const table = await tableOf(readNamedFile(file, 'The list of keys', MAX_BYTES), sheet, reading);
+  const rows = table === null ? [] : rowsOf(table, reading);
+  const waves = new Set(rows.flatMap((row) => row.wave ?? []));
+  if (problems.count === 0 && rows.length === 0) problems.add(start, 'the list names no key');
+  else if (problems.count === 0 && wave !== undefined && !rows.some((row) => isInWave(row, wave)))
+    problems.add(start, `no row is in the wave ${wave}`, suggestion(wave, waves) ?? 'add a column wave');
+  const waveless = wave === undefined ? [] : rows.filter((row) => row.wave === undefined);
+  const lines = waveless.map(({ place }) => place.slice(place.lastIndexOf(':') + 1));
+  if (lines.length > 0)
+    reading.notes.push(`the wave ${wave} leaves out the rows without a wave: ${namesAndMore(lines, MAX_NAMED_ROWS)}`);
+  const notes = reading.notes.map((note) => `${basename(file)}: ${note}`);
+  if (problems.count === 0) return { file: basename(file), sheet, rows, wave, notes };
+  const diagnostics = problems.list();
+  const hint = 'Correct the list. Nothing was changed.';
+  throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
+}
+
+export const isInWave = (row: Pick<KeyRow, 'wave'>, wave: string | undefined): boolean =>
+  wave === undefined || row.wave?.toLowerCase() === wave.normalize().toLowerCase();
+
+/** Numbered waves are due in the order of their numbers. Among others, the smallest comes first, as it risks least. */
+export function wavesOf(rows: readonly KeyRow[]): readonly string[] {
+  const groups = groupBy(
+    rows.flatMap(({ wave }) => wave || []),
+    (wave) => wave.toLowerCase(),
+  );
+  const waves = [...groups.values()].sort((a, b) => a.length - b.length).flatMap((names) => names.slice(-1));
+  return areNumbered(waves) ? waves.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })) : waves;
+}
+
+/** `columns` is null for a list without a heading. */
+async function tableOf(
+  bytes: Uint8Array,
+  sheet: string | undefined,
+  { file, problems, notes }: Reading,
+): Promise<Table<Columns | null> | null> {
+  const start = { file, line: 1, column: 1 };
+  const refuse = (message: string, hint: string): null => {
+    problems.add(start, message, hint);
+    return null;
+  };
+  // The signature of a compound file: the old format of Excel, and every workbook with a password.
+  if (Buffer.from(bytes.subarray(0, 4)).toString('hex') === 'd0cf11e0')
+    return refuse(
+      'this is an xls file, or a workbook with a password',
+      'save it as xlsx without a password, or as CSV',
+    );
+  if (isWorkbook(bytes)) {
+    if (bytes.length > MAX_BYTES)
+      return refuse(
+        `the workbook is larger than the limit of ${MAX_BYTES / 2 ** 20} MiB`,
+        'copy only the list into a new one',
+      );
+    const found = await (await import('../../storage/workbook/workbook-table.ts')).workbookTable(
+      bytes,
+      sheet,
+      columnsIn,
+    );
+    if ('problem' in found) return refuse(found.problem, found.hint);
+    notes.push(...found.notes);
+    return found.table ?? refuse(NO_HEADING, ADD_HEADING);
+  }
+  if (sheet !== undefined) return refuse(`the file is no workbook, so it has no sheet ${sheet}`, 'leave out the sheet');
+  const decoded = decodeText(bytes, file, problems, MAX_BYTES);
+  if (decoded === undefined) return null;
+  const text = stripByteOrderMark(decoded);
+  const lines = text.split('\n').map((line, index) => [{ text: line.trim(), line: index + 1, column: 1 }]);
+  const rows = lines.filter(([cell]) => cell?.text !== '');
+  const isTable = (row: TableRow): boolean => row.some((cell) => /[,;\t]/.test(cell.text) && !isPkcs11Uri(cell.text));
+  const table = csvTable(text, { file, problems }, columnsIn);
+  // A single column may have URIs, whose semicolons separate nothing.
+  if (table?.heading.length === 1 && !text.includes('"'))
+    return { ...table, rows: rows.filter(([cell]) => (cell?.line ?? 0) > (table.heading[0]?.line ?? 0)) };
+  return (
+    table ??
+    (rows.length > 0 && rows.every(isTable) ? refuse(NO_HEADING, ADD_HEADING) : { heading: [], columns: null, rows })
+  );
+}
+
+const NO_HEADING = 'no heading has the column label or id';
+const ADD_HEADING = 'begin the table with a row such as: label,new-label,wave';
+
+function rowsOf(
+  { heading, columns, rows, titleRows }: Table<Columns | null>,
+  { file, problems, notes }: Reading,
+): KeyRow[] {
+  const refuse = ({ line, column }: TableCell, message: string, hint?: string): undefined =>
+    void problems.add({ file, line, column }, message, hint);
+  const known = new Set<number>(Object.values(columns ?? {}));
+  for (const [at, cell] of heading.entries())
+    if (!known.has(at) && /^new[\s_-]/i.test(cell.text))
+      refuse(cell, `the column ${cell.text} would be ignored`, 'new names belong into new-label and new-id, once each');
+  // If this column were ignored, its keys would get generated successors.
+  for (const cell of heading.filter(({ text }) => /^adopt(ed)?[\s_-]*su/i.test(text)))
+    if (cell !== heading.find(({ text }) => isSuccessorColumn(text)))
+      refuse(cell, `the column ${cell.text} would be ignored`, 'keys to adopt belong into adopt-successor, once');
+
+  if (titleRows)
+    notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
+
+  const refuseFlaw = (cell: TableCell): undefined =>
+    cell.flaw && refuse(cell, `the cell ${cellAddress(cell)} ${cell.flaw.problem}`, cell.flaw.hint);
+  // A title that cannot be read may be that of a column which decides something.
+  for (const cell of heading) if (!cell.flaw?.isMerged) refuseFlaw(cell);
+  const successorAt = heading.findIndex(({ text }) => isSuccessorColumn(text));
+  const hasStatements = (title = ''): boolean => title.toLowerCase() === 'elsewhere' || isTrustColumn(title);
+  const isDecisive = (at: number): boolean =>
+    columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text) || at === successorAt;
+  const unread: string[] = [];
+  // The list from `survey` has an empty column for waves. A script may add its own column after it.
+  const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
+
+  const AS_TEXT = 'format the column as text, and type the value again';
+  const idIn = (cell: TableCell | undefined): string | undefined => {
+    if (cell === undefined) return undefined;
+    const id = hexDigits(cell.text)?.toLowerCase();
+    const isNumber = cell.storedAs !== undefined || (!id && /^\d+([.,]\d+)?(e[+-]?\d+)?$/i.test(cell.text));
+    if (isNumber)
+      return refuse(
+        cell,
+        `a spreadsheet has turned the id into the ${cell.storedAs ?? 'number'} ${cell.text}`,
+        AS_TEXT,
+      );
+    return id || refuse(cell, 'the id is not bytes in hex');
+  };
+  const labelIn = (cell: TableCell | undefined): string | undefined => {
+    if (cell?.storedAs === 'date')
+      return refuse(cell, `a spreadsheet has turned the label into the date ${cell.text}`, AS_TEXT);
+    // keyferry writes this apostrophe into its own CSV, so that no spreadsheet takes the label for a formula.
+    return cell?.text.replace(/^'(?=[=+\-@])/, '');
+  };
+
+  const keyRows = [...rows].flatMap((cells): KeyRow[] => {
+    const [first] = cells;
+    const long = cells.find(({ text }) => text.length > MAX_CELL_CHARACTERS);
+    if (long !== undefined) refuse(long, `the cell is longer than ${MAX_CELL_CHARACTERS} characters`);
+    const flawed = cells.filter(({ flaw }, at) => flaw !== undefined && isDecisive(at));
+    for (const cell of flawed) refuseFlaw(cell);
+    if (first === undefined || long !== undefined || flawed.length > 0) return [];
+    for (const [at, cell] of cells.entries())
+      if (cell.flaw && !cell.flaw.isMerged && cell.text === '' && heading[at]?.text) unread.push(cellAddress(cell));
+    const place = `${basename(file)}:${first.line}`;
+    const cell = (name: keyof Columns): TableCell | undefined => {
+      const found = columns === null ? (name === 'label' ? first : undefined) : cells[columns[name]];
+      return found?.text === '' ? undefined : found;
+    };
+    const [label, newLabel, newId] = [labelIn(cell('label')), labelIn(cell('newLabel')), idIn(cell('newId'))];
+    const uri = label !== undefined && isPkcs11Uri(label) ? parsePkcs11Uri(label) : undefined;
+    if (typeof uri === 'string') refuse(cell('label') ?? first, uri);
+    else if (uri ? uri.path.object === undefined && uri.path.id === undefined : !cell('label') && !cell('id'))
+      refuse(first, 'the row names no key');
+    if (newLabel !== undefined && labelText(labelHex(newLabel)) === undefined)
+      refuse(cell('newLabel') ?? first, 'the new label has a line break or another control character');
+    const successor = cells[successorAt];
+    if (successor?.storedAs !== undefined)
+      refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
+    const path = typeof uri === 'object' ? uri.path : undefined;
+    const others = heading.flatMap(({ text }, at) =>
+      known.has(at) || !text || !cells[at]?.text ? [] : [[text, cells[at].text]],
+    );
+    const names = path
+      ? {
+          label: path.object,
+          id: path.id && Buffer.from(path.id).toString('hex'),
+          class: URI_CLASSES[path.type ?? ''] ?? path.type,
+        }
+      : {
+          [columns === null ? 'name' : 'label']: label,
+          id: idIn(cell('id')),
+          class: cell('class')?.text.toLowerCase(),
+        };
+    return [
+      {
+        place,
+        ...names,
+        newName: newLabel === undefined && newId === undefined ? undefined : { label: newLabel, id: newId },
+        // An accent can be a character of its own, and two waves must not look the same.
+        wave: (cell('wave')?.text ?? cells[lastWave]?.text)?.normalize() || undefined,
+        columns: others.length === 0 ? undefined : Object.fromEntries(others),
+      },
+    ];
+  });
+  if (unread.length > 0)
+    notes.push(`cells without a value to show count as empty: ${namesAndMore(unread, MAX_NAMED_ROWS)}`);
+  return keyRows;
+}

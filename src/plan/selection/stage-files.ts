@@ -1,0 +1,49 @@
+/** Says which of the files in a manifest or a folder a stage of a migration leaves alone. */
+import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
+import { idAndLabelIn } from '../../keys/key-record.ts';
+import type { KeyList } from '../../plan-model/key-list.ts';
+import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
+import type { PreviewContext } from '../steps/step-preview.ts';
+
+/** A file with such a name is meant to be a certificate, so the plan blocks it if it is none. */
+const CERTIFICATE_NAME = /\.(pem|crt|cer|der|p7b)$/i;
+
+export const NO_CERTIFICATE = 'it has no readable certificate';
+
+function mayBeCertificate(path: string): boolean {
+  try {
+    return (
+      CERTIFICATE_NAME.test(path) ||
+      /-----BEGIN (CERTIFICATE|PKCS7|CMS|PKCS #7 SIGNED DATA)-----/.test(pemFrom(readRegularFile(path)))
+    );
+  } catch {
+    // The plan names the file among those that it skips.
+    return false;
+  }
+}
+
+/**
+ * Returns a function that says why the stage skips a file. `list` has the keys of a wave. The files of other waves
+ * remain in the plan as skipped items. Otherwise the ledger would assume that their rows were removed from the
+ * manifest.
+ */
+export function reasonsToSkip(
+  { playbook, gate, devices }: PreviewContext,
+  list: KeyList | undefined,
+): (file: SourceFile) => Promise<string | undefined> {
+  const establishes = (fact: string): boolean => playbook.each.some(({ spec }) => spec.establishes === fact);
+  const [isCertifying, isConverting] = [establishes('certificate'), establishes('result')];
+  const names = list !== undefined && 'found' in list ? [...list.found.keys()] : null;
+  const forms = names && new Set(names.flatMap((name) => formsOfKey(idAndLabelIn(name))));
+  return async ({ path, row }) => {
+    if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : NO_CERTIFICATE;
+    const key = row?.values.key;
+    if (key === undefined) return undefined;
+    if (forms !== null && !formsOfName(key).some((form) => forms.has(form))) return 'its key is not in this wave';
+    // An earlier wave can be destroyed while a later one still has files. The cut-over still proves these files.
+    const isInPlace = isConverting && devices.has('source') && gate?.ledger.files.placeOf(path) === 'in-place';
+    const isFinished = isInPlace && (await gate.keysNamed('source', key)).length === 0;
+    return isFinished ? 'it is in its place, and its old key no longer exists' : undefined;
+  };
+}

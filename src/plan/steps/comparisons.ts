@@ -1,0 +1,85 @@
+/**
+ * Says which steps of a playbook compare the key of an item with its copy. A step can also compare other keys, such as
+ * two wrapping keys. It then fails if they differ, but it proves nothing about the copy.
+ */
+import { arrivalOf } from '../../device/action-spec.ts';
+import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { mayRun } from './preview-arguments.ts';
+import { isKept } from './routes.ts';
+
+type Steps = Pick<Playbook, 'over' | 'each' | 'afterEach'>;
+
+/** The arguments in which actions take the material of a key, or a value that was computed from it. */
+const MATERIAL = ['wrapped-key', 'material', 'content', 'proofs', 'fingerprint'];
+
+/** True if the success of this step says that the copy of the item is right. */
+export function provesCopy(step: Step, playbook: Steps): boolean {
+  const kind = step.spec.role?.kind;
+  if (kind === 'compare') return comparedCopy(step, playbook) !== undefined;
+  if (kind !== 'prove' && kind !== 'import') return false;
+  // A file is its own source, and the action reads it.
+  if (playbook.over?.kind !== 'keys') return true;
+  const material = MATERIAL.flatMap((name) => step.with[name] ?? []);
+  if (!material.every((template) => comesFromItem(template, playbook))) return false;
+  if (kind === 'import') return material.length > 0;
+  const { key } = step.with;
+  // After a rotation, the key of the item itself has the new material.
+  const isRotating = playbook.each.some(({ spec }) => spec.establishes === 'service-material');
+  return key === undefined || mayBeCopy(key, playbook) || (isRotating && isItemKey(key, playbook));
+}
+
+/** For a comparison of the item's key with its copy, in either order: the name of the argument with the copy. */
+export function comparedCopy({ spec: { role }, with: args }: Step, playbook: Steps): string | undefined {
+  if (role?.kind !== 'compare') return undefined;
+  const [source, target] = [args[role.source], args[role.target]];
+  if (isItemKey(source, playbook) && mayBeCopy(target, playbook)) return role.target;
+  return isItemKey(target, playbook) && mayBeCopy(source, playbook) ? role.source : undefined;
+}
+
+/** Returns the step that brings keys to a device, if no step compares them. Keys from files have no source key. */
+export function uncomparedArrival(playbook: Steps, scope: Scope): Step | undefined {
+  const { over, each, afterEach } = playbook;
+  if (over?.kind !== 'keys') return undefined;
+  if ([...each, ...afterEach].some((step) => provesCopy(step, playbook) && mayRun(step, scope))) return undefined;
+  return each.find(({ spec }) => spec.role?.kind === 'unwrap' || spec.role?.kind === 'import');
+}
+
+/** Returns the step of `each` or `after-each` whose output the argument is. */
+function producerOf(template: Template | undefined, { each, afterEach }: Steps): Step | undefined {
+  const [reference] = template?.kind === 'expression' ? template.expression.references : [];
+  if (reference?.kind !== 'step') return undefined;
+  return each.find(({ id }) => id === reference.step) ?? afterEach.find(({ id }) => id === reference.step);
+}
+
+function isItemKey(template: Template | undefined, playbook: Steps): boolean {
+  if (template?.kind !== 'expression') return false;
+  const producer = producerOf(template, playbook);
+  if (producer === undefined) return template.expression.source === 'key';
+  // An action such as set-attribute returns the key that it has changed.
+  return producer.spec.effect === 'change' && isItemKey(producer.with.key, playbook);
+}
+
+/** True for the key of the item, and for what steps have computed from it, such as the wrapped key. */
+function comesFromItem(template: Template | undefined, playbook: Steps): boolean {
+  const producer = producerOf(template, playbook);
+  if (producer === undefined) return isItemKey(template, playbook);
+  const { role } = producer.spec;
+  if (role?.kind === 'renew') return true;
+  if (arrivalOf(producer.spec) !== null) return false;
+  const names = role?.kind === 'wrap' ? [role.payload] : [...MATERIAL, 'key'];
+  return names.some((name) => comesFromItem(producer.with[name], playbook));
+}
+
+/** Only the run can say which key a search finds. */
+function mayBeCopy(template: Template | undefined, playbook: Steps): boolean {
+  const producer = producerOf(template, playbook);
+  if (producer === undefined) return false;
+  const { spec, target } = producer;
+  if (arrivalOf(spec) !== null) return isKept(producer, playbook);
+  if (spec.effect === 'change') return mayBeCopy(producer.with.key, playbook);
+  if (spec.effect === 'read') return playbook.over?.kind === 'keys' && target !== playbook.over.from;
+  // A key service creates an empty key first, and a later step imports the material into it.
+  return playbook.each.some(
+    (step) => arrivalOf(step.spec) !== null && producerOf(step.with.key, playbook) === producer,
+  );
+}

@@ -1,0 +1,71 @@
+/** Follows the keys through the steps of a valid playbook, and warns of likely mistakes. It needs no device. */
+import { BUILT_IN_ROLES, COMPARISON } from '../../device/built-in/built-ins.ts';
+import type { Problems } from '../../errors/problems.ts';
+import type { Expression, Playbook, Step } from '../../playbook/model.ts';
+import { uncomparedArrival } from './comparisons.ts';
+import { createsTransportKey, isOutputOf, keyRemovals } from './own-keys.ts';
+
+/** A device uses the keys in these arguments. Others, such as `like`, only describe a key of another device. */
+const USED_KEYS = ['key', 'wrapping-key', 'unwrapping-key', 'object', 'attester'];
+
+export function warnOfSteps(playbook: Playbook, warnings: Problems): void {
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+  for (const step of steps) {
+    warnOfForeignKeys(step, steps, playbook, warnings);
+    warnOfSelfComparison(step, warnings);
+    if (createsTransportKey(step, playbook)) warnOfKeptKeys(step, steps, warnings);
+  }
+  const arrival = uncomparedArrival(playbook, { inputs: {}, steps: {} });
+  if (arrival !== undefined)
+    warnings.add(
+      arrival.place,
+      'no step compares this copy with its source key',
+      `add ${COMPARISON}, with "\${{ key }}" as source and the key of this step as target`,
+    );
+}
+
+function expressionOf(step: Step, argument: string): Expression | undefined {
+  const template = step.with[argument];
+  return template?.kind === 'expression' && template.expression.type === 'key' ? template.expression : undefined;
+}
+
+function warnOfForeignKeys(step: Step, steps: readonly Step[], { over }: Playbook, warnings: Problems): void {
+  // A replica is created from a key in another region.
+  if (BUILT_IN_ROLES.includes(step.target) || step.action === 'replicate-key') return;
+  for (const argument of USED_KEYS) {
+    const expression = expressionOf(step, argument);
+    if (expression === undefined) continue;
+    const producer = steps.find((each) => isOutputOf(step.with[argument], each));
+    const holder = producer?.target ?? (over?.kind === 'keys' ? over.from : step.target);
+    // Two roles can be two users of one device.
+    const isShared = steps.some(
+      (each) => each.action === 'share-key' && expressionOf(each, 'key')?.source === expression.source,
+    );
+    if (holder === step.target || isShared) continue;
+    warnings.add(
+      expression.place,
+      `${expression.source} is on ${holder}, but this step runs on ${step.target}`,
+      `use a key of ${step.target}, or run the step on ${holder}`,
+    );
+  }
+}
+
+function warnOfSelfComparison(step: Step, warnings: Problems): void {
+  const { role } = step.spec;
+  if (role?.kind !== 'compare') return;
+  const target = expressionOf(step, role.target);
+  if (target !== undefined && target.source === expressionOf(step, role.source)?.source)
+    warnings.add(target.place, 'this step compares a key with itself, which proves nothing');
+}
+
+function warnOfKeptKeys(creator: Step, steps: readonly Step[], warnings: Problems): void {
+  const deletions = steps.filter(({ spec }) => spec.effect === 'destroy');
+  for (const { action, output } of keyRemovals(creator)) {
+    if (deletions.some((step) => Object.values(step.with).some((each) => isOutputOf(each, creator, output)))) continue;
+    warnings.add(
+      creator.place,
+      `no step deletes the wrapping key steps.${creator.id}.${output}, so it stays on ${creator.target}`,
+      `add ${creator.target}.${action} to ${creator.block === 'each' ? 'after-each' : 'finally'}`,
+    );
+  }
+}

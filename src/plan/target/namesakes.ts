@@ -1,0 +1,119 @@
+/**
+ * Decides about a key on the target that has the name of a successor. It is the successor only if a run has generated
+ * it, or if the operator adopts it, with a run of their own or with the column `adopt-successor`. Surveys, plans and
+ * runs all ask here.
+ */
+import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { quoted } from '../../encoding/shell-word.ts';
+import { whyLost } from '../../gate/find-substitute.ts';
+import type { Gate } from '../../gate/gate.ts';
+import { hasName } from '../../keys/key-name.ts';
+import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
+import type { Playbook, Scope } from '../../playbook/model.ts';
+import { refOn } from '../../proof/material.ts';
+
+/** Returns the successor that a run has recorded for the key, if this device still has it. */
+export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: BoundDevice): Promise<KeyRef | null> {
+  const recorded = ledger
+    .find(old)
+    ?.arrivals.find(({ kind, locator }) => kind === 'successor' && locator.serial === holder.description.serial);
+  if (recorded === undefined || recorded.state === 'deleted') return null;
+  // Only its material can show that a lost successor is back.
+  if (recorded.state === 'lost' && recorded.locator.fingerprint === null) return null;
+  if ((await whyLost(holder, recorded)) !== null) return null;
+  return refOn(holder, { ...recorded.locator, fingerprint: null });
+}
+
+/** The secret or private key that a preview has found under the name of the successor. */
+export const namesakeIn = ({ outputs = {} }: Finding): KeyRef | undefined =>
+  Object.values(outputs)
+    .filter(isKeyRef)
+    .find(({ locator }) => locator.class !== 'public');
+
+export interface NamesakeQuestion {
+  readonly old: KeyRecord;
+  readonly holder: BoundDevice;
+  /** The preview of the step that generates the successor. It has the level `duplicate`. */
+  readonly finding: Finding;
+  readonly playbook: Playbook;
+  readonly scope: Scope;
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  /** Absent: nothing is known about earlier runs. */
+  readonly gate: Gate | undefined;
+  /** True for a stage of `migrate`, which adopts only a key that the list names. */
+  readonly isMigration: boolean;
+  /** The name in the column `adopt-successor` of the old key. */
+  readonly namedSuccessor?: string | undefined;
+  /** The id of the run that asks. */
+  readonly run?: string;
+}
+
+/** own: a run has generated or adopted the key. skip: the old key needs no successor from this run. */
+export interface NamesakeVerdict {
+  readonly kind: 'own' | 'adopted' | 'skip' | 'block';
+  readonly reason: string;
+}
+
+export async function judgeNamesake(question: NamesakeQuestion): Promise<NamesakeVerdict> {
+  const { old, holder, finding, gate, playbook } = question;
+  const { name } = holder.settings;
+  const recorded = gate && (await recordedSuccessor(gate.ledger, old, holder));
+  const { id = '', label = '' } = namesakeIn(finding)?.locator ?? {};
+  const own = { kind: 'own', reason: finding.reason } as const;
+  const { namedSuccessor } = question;
+  if (namedSuccessor !== undefined && !hasName({ id, label }, namedSuccessor))
+    return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
+  if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
+  const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated`;
+  const rename =
+    finding.wayToAnother ??
+    'rename that key, or give the successor another name with the columns new-label and new-id in a list of keys';
+  if (question.isMigration && playbook.over?.kind === 'keys') {
+    const copy = await gate?.findCopy(playbook.over.from, old);
+    if (copy) return { kind: 'skip', reason: `needs no successor, because ${copy.reason}` };
+  }
+  if (finding.weakness !== undefined && namedSuccessor !== undefined)
+    return { kind: 'block', reason: `the key "${namedSuccessor}" cannot be adopted, because it ${finding.weakness}` };
+  if (finding.weakness !== undefined)
+    return { kind: 'block', reason: `${taken}; it cannot be adopted, because it ${finding.weakness}; ${rename}` };
+  const begun = gate?.ledger.find(old)?.generation;
+  if (begun?.serial === holder.description.serial) {
+    if (!question.isMigration || begun.run === question.run) return own;
+    const command = `keyferry ${begun.isOver ? 'retry' : 'resume'} ${begun.run}`;
+    return { kind: 'skip', reason: `run ${begun.run} has begun to generate its successor; finish it with: ${command}` };
+  }
+  if (question.isMigration && namedSuccessor === undefined) {
+    const adopt = `or name that key in the column adopt-successor; or adopt that key with: ${adoptingCommand(question)}`;
+    return { kind: 'block', reason: `${taken}; ${rename}; ${adopt}` };
+  }
+  const reason =
+    namedSuccessor === undefined
+      ? `${name} already has a key with this label and id, and this run adopts it as the successor`
+      : `this run adopts the key that its row names on ${name}, so make sure that nobody else has or uses the material of that key`;
+  return { kind: 'adopted', reason };
+}
+
+/**
+ * For a device that would generate a key instead. AWS KMS knows a successor only by the tags that a run has given it.
+ */
+export const cannotAdopt = (name: string, { settings }: BoundDevice): string =>
+  `keyferry cannot adopt the key "${name}" on ${settings.name}, and generates no successor while the list names one under adopt-successor`;
+
+export const ADOPTION_WARNING =
+  'this run adopts keys on the target as successors, although no run in this state directory has generated them; make sure that nobody else has or uses their material';
+
+function adoptingCommand({ old, playbook, scope, devices }: NamesakeQuestion): string {
+  const { name, file, inputs } = playbook;
+  const roles = [...devices].flatMap(([role, { settings }]) =>
+    role === settings.name ? [] : ['--device', `${role}=${settings.name}`],
+  );
+  const given = Object.entries(scope.inputs).flatMap(([input, value]) =>
+    input === 'prefix' || value === inputs[input]?.default ? [] : ['-i', `${input}=${String(value)}`],
+  );
+  const words = ['keyferry', 'run', file?.isShipped === false ? file.path : name, ...roles, ...given].map(quoted);
+  const isRenamed = isKeyRef(scope.key?.ref) && scope.key.ref.newName !== undefined;
+  return isRenamed || old.label === '' || !('prefix' in inputs)
+    ? `${words.join(' ')} --keys LIST, where LIST has the row of this key`
+    : `${words.join(' ')} -i ${quoted(`prefix=${old.label}`)}`;
+}
