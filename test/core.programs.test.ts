@@ -5,14 +5,14 @@
  * which `--reporter=verbose` shows.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { REPOSITORY, startCli } from './support/cli/built-cli.ts';
 import { MigrationFixture } from './support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from './support/modules/softhsm.ts';
+import { folderOfTest } from './support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
 const RECORDER = new URL('support/repository/record-modules.mjs', import.meta.url);
@@ -29,8 +29,7 @@ const entry = (name: string): string =>
 
 /** Creates both tokens and the keys, and returns the environment that leads to them. */
 function createTokens(): Record<string, string> {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-core-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   makeSoftHsmToken({ dir, label: 'target', pin: PIN });
   const env = { SOFTHSM2_CONF: makeSoftHsmToken({ dir, label: 'source', pin: PIN }).conf, PIN };
   const login = ['--module', SOFTHSM_MODULE, '--token-label', 'source', '--login', '--pin', 'env:PIN'];

@@ -1,6 +1,5 @@
 /** Tests the documentation: generated parts are up to date, everything that it mentions exists, and its links work. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { generateDocuments } from '../scripts/docs/documents.ts';
@@ -23,6 +22,7 @@ import {
   readHeadingLinks,
   readShellCommands,
 } from './support/repository/markdown.ts';
+import { temporaryFolder } from './support/runner/temporary-folder.ts';
 
 const INDEX = 'docs/README.md';
 const ROOT = join(import.meta.dirname, '..');
@@ -212,7 +212,7 @@ describe('example devices files', () => {
   }
 
   test.each(shown)('are valid: $place', ({ text }) => {
-    const folder = mkdtempSync(join(tmpdir(), 'keyferry-docs-'));
+    const folder = temporaryFolder();
     try {
       requireSoftHsmByName(folder);
       const path = join(folder, 'devices.yaml');

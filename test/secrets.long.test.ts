@@ -4,8 +4,7 @@
  * encrypted zero block. It does not search memory, swap, or files that a vendor's module writes itself.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from './support/cli/built-cli.ts';
@@ -13,6 +12,7 @@ import { canaryModule } from './support/modules/canary-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from './support/modules/softhsm.ts';
 import { TokenOracle } from './support/modules/token-oracle.ts';
 import { sized } from './support/runner/sizes.ts';
+import { temporaryFolder } from './support/runner/temporary-folder.ts';
 import { CanaryFixture } from './support/secrets/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow, formsOf } from './support/secrets/canary-search.ts';
 import { simulatedKeys } from './support/secrets/canary-simulated-keys.ts';
@@ -76,7 +76,7 @@ async function aNight(fixture: CanaryFixture, common: readonly string[], plan: s
 
 const folders: string[] = [];
 function aFolder(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-canary-'));
+  const dir = temporaryFolder();
   folders.push(dir);
   return dir;
 }

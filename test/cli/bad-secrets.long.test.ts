@@ -1,12 +1,12 @@
 /**
  * Tests secrets that are given in the wrong way, or that cannot be read. The error message never contains the secret.
  */
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { CanaryFixture } from '../support/secrets/canary-fixture.ts';
 import { CanarySearch, text } from '../support/secrets/canary-search.ts';
 
@@ -18,7 +18,7 @@ const search = new CanarySearch(
 const PLAYBOOK = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
 
 describe('the error message does not contain the secret', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-canary-'));
+  const dir = temporaryFolder();
   const fixture = new CanaryFixture(dir);
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
   /** The operator's own files that contain the secret. */

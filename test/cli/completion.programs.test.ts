@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
-const cwd = mkdtempSync(join(tmpdir(), 'keyferry-completion-'));
+const cwd = temporaryFolder();
 const script = async (shell: string): Promise<string> => (await runCli(['completion', shell], { cwd })).stdout;
 
 describe('the bash completion', () => {

@@ -3,13 +3,13 @@
  * right stream.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type CliResult, lastJson, MAIN, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -287,7 +287,7 @@ describe('an error with --json', () => {
 
 describe('demo --yes --json', () => {
   test('migrates every key that its plan moves, and reports that run with the check and the evidence', async () => {
-    const cwd = mkdtempSync(join(tmpdir(), 'keyferry-demo-'));
+    const cwd = temporaryFolder();
     const demo = await runCli(['demo', '--yes', '--json'], { cwd });
     expect(demo.code, demo.stderr).toBe(0);
     const ended = onlyJson(demo) as { plan: Record<string, number>; summary: Record<string, number>; dir: string };

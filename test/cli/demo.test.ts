@@ -1,13 +1,13 @@
 /** Tests that the demo fits on one screen, and that its folder confirms what the demo has said. */
 import { createPublicKey } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type CliResult, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'keyferry-demo-'));
+const root = temporaryFolder();
 const newFolder = (): string => mkdtempSync(join(root, 'place-'));
 
 const keyServicePlace = newFolder();

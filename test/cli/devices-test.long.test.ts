@@ -1,12 +1,12 @@
 /** Runs `keyferry devices --test` as an operator does, on a simulated token that holds keys. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CliResult, lastJson, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
-const cwd = mkdtempSync(join(tmpdir(), 'keyferry-devices-test-'));
+const cwd = temporaryFolder();
 const TEST = ['devices', '--test', 'token', '--yes'];
 /** Handles differ from process to process. */
 const listing = async (): Promise<string> =>

@@ -16,7 +16,6 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { newRequest, statementSha256, statementText } from '../../src/approvals/statement.ts';
@@ -32,9 +31,10 @@ import { anItem } from '../support/journal/journal-fixtures.ts';
 import { startJournalProcess } from '../support/journal/journal-processes.ts';
 import { aPlanHead, aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../support/journal/report-journal.ts';
 import { people } from '../support/migration/approval-people.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const { dir, person, remove } = people();
-const fixture = mkdtempSync(join(tmpdir(), 'keyferry-evidence-'));
+const fixture = temporaryFolder();
 const home = join(fixture, 'home');
 const at = (...names: string[]): string => join(fixture, ...names);
 /** The key files of all people: `<name>.key` and `<name>.pem`. */

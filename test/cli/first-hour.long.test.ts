@@ -2,12 +2,12 @@
  * What a new user tries in the first hour: keys with other names than in the examples, a survey, and playbooks with
  * other roles.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { commandName } from '../../src/cli/terminal/printed-commands.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 type Trial = ((line: string, code?: number) => Promise<string>) & { readonly cwd: string };
 
@@ -16,8 +16,7 @@ type Trial = ((line: string, code?: number) => Promise<string>) & { readonly cwd
  * exit code.
  */
 async function aTrial(from: string, to: string): Promise<Trial> {
-  const cwd = mkdtempSync(join(tmpdir(), 'keyferry-first-'));
-  onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
+  const cwd = folderOfTest();
   const run = async (line: string, code = 0): Promise<string> => {
     const words = [...line.matchAll(/(?:[^\s']|'[^']*')+/g)].map(([word]) => word.replaceAll("'", ''));
     const result = await runCli(words, { cwd });

@@ -1,14 +1,14 @@
 /** Tests that every command ends with a message and an exit code, whichever part of the package is missing. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MAIN, REPOSITORY } from '../support/cli/built-cli.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 let copy: string;
 beforeAll(() => {
-  copy = mkdtempSync(join(tmpdir(), 'incomplete-package-'));
+  copy = temporaryFolder();
   cpSync(dirname(MAIN), join(copy, 'dist'), { recursive: true });
   cpSync(join(REPOSITORY, 'package.json'), join(copy, 'package.json'));
   cpSync(join(REPOSITORY, 'playbooks'), join(copy, 'playbooks'), { recursive: true });

@@ -1,7 +1,6 @@
 /** Runs `init` in a real terminal, and moves keys between the SoftHSM tokens that it has found. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -11,13 +10,14 @@ import { runCli } from '../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../support/modules/nss.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
 import { TokenOracle } from '../support/modules/token-oracle.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const MODULES = '.config/pkcs11/modules';
 
 let cwd: string;
 let env: Record<string, string>;
 beforeAll(() => {
-  cwd = mkdtempSync(join(tmpdir(), 'keyferry-init-'));
+  cwd = temporaryFolder();
   useSoftHsm(makeSoftHsmToken({ label: 'a: old', dir: cwd }));
   env = { HOME: cwd, SOFTHSM2_CONF: makeSoftHsmToken({ label: 'b new', dir: cwd }).conf };
   mkdirSync(join(cwd, MODULES), { recursive: true, mode: 0o755 });

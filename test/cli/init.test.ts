@@ -1,14 +1,14 @@
 /** Runs `init` without a terminal: the names of adapters, its screen, and the examples in migration.yaml. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 let cwd: string;
 beforeEach(() => {
-  cwd = mkdtempSync(join(tmpdir(), 'keyferry-init-'));
+  cwd = temporaryFolder();
 });
 afterEach(() => rmSync(cwd, { recursive: true, force: true }));
 

@@ -1,17 +1,17 @@
 /** Tests the files that describe a device to others: the bill of materials, and exported certificates. */
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
 import { beforeAll, expect, test } from 'vitest';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 let cwd: string;
 const keyferry = (...args: string[]): Promise<Said> => runCli(args, { cwd });
 
 beforeAll(async () => {
-  cwd = mkdtempSync(join(tmpdir(), 'keyferry-inventory-'));
+  cwd = temporaryFolder();
   await keyferry('init', '--from', 'pkcs11', '--to', 'pkcs11');
   for (const type of ['aes-256', 'des3', 'ec-p256', 'rsa-2048'])
     await keyferry('simulator', 'fill', 'source', '--count', '2', '--type', type, '--prefix', `${type}-`);

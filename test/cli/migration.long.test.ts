@@ -5,7 +5,6 @@ import {
   chmodSync,
   cpSync,
   existsSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -15,19 +14,21 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { lockRun } from '../../src/journal/run-lock.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import { type CliResult, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { changed } from '../support/engine/engine-harness.ts';
 import { simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 // A command takes a second where two cores are shared with other tests.
 const PLAYBOOK = 'classic-to-cloudhsm.yaml';
 
 async function aFolder(count = 8): Promise<string> {
-  const cwd = join(mkdtempSync(join(tmpdir(), 'keyferry-cli-')), 'work');
+  const cwd = join(temporaryFolder(), 'work');
   expect((await runCli(['init', cwd], { cwd: tmpdir() })).code).toBe(0);
   const fill = [
     'simulator',
@@ -270,8 +271,7 @@ describe('a migration', () => {
   });
 
   test('can be planned with the files from init, without changes to them', async () => {
-    const cwd = mkdtempSync(join(tmpdir(), 'keyferry-init-'));
-    onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
+    const cwd = folderOfTest();
     const { routes } = JSON.parse(readFileSync(join(REPOSITORY, 'playbooks/starter.json'), 'utf8'));
     for (const { from, to, playbook } of routes) {
       const dir = join(cwd, `${from}-${to}`);
@@ -330,7 +330,7 @@ describe('a migration', () => {
   });
 
   test('has safe file permissions after init, whatever the umask is', async () => {
-    const cwd = join(mkdtempSync(join(tmpdir(), 'keyferry-cli-')), 'work');
+    const cwd = join(temporaryFolder(), 'work');
     expect(spawnSync('bash', ['-c', `umask 000; node '${MAIN}' init '${cwd}'`]).status).toBe(0);
     expect(statSync(join(cwd, 'devices.yaml')).mode & 0o777).toBe(0o644);
     expect((await runCli(['devices', '--json'], { cwd })).code).toBe(0);

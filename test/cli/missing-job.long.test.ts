@@ -2,14 +2,14 @@
 
 import { spawnSync } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
 const DESTROY = `keyferry: 1
 playbook: destroy
@@ -23,8 +23,7 @@ each:
 const FILES = 'adapters/files';
 const PKCS11_JOBS = 'adapters/pkcs11/jobs';
 
-const packages = mkdtempSync(join(tmpdir(), 'keyferry-damaged-'));
-afterAll(() => rmSync(packages, { recursive: true, force: true }));
+const packages = folderOfFile();
 beforeAll(() => {
   for (const job of [FILES, PKCS11_JOBS]) {
     cpSync(join(REPOSITORY, 'dist'), join(packages, job, 'dist'), { recursive: true });

@@ -1,13 +1,13 @@
 /** Two runs move the same keys to the same device at the same time. Each key must arrive once, or be reported. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { claimDevices } from '../../src/journal/device-claims.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, type Said } from '../support/cli/cli-in-process.ts';
 import { fixtureAt, openDevices } from '../support/engine/engine-fixture.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const ROUTES = {
   'classic-to-cloudhsm': 'cluster',
@@ -36,8 +36,7 @@ interface Operator {
 
 /** A source with keys, two clusters and two accounts, all simulated. */
 async function anOperator(): Promise<Operator> {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-two-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const written = [
     'devices:',
     '  classic: { adapter: luna-classic, driver: simulated, state: classic }',

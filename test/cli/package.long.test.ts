@@ -1,14 +1,13 @@
 /** Installs keyferry as people do who have only its package. This needs the npm registry. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
 import { sized } from '../support/runner/sizes.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-package-'));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = folderOfFile();
 
 const run = (cwd: string, command: string): string =>
   execFileSync('/bin/sh', ['-c', `${command} 2>&1`], { cwd, encoding: 'utf8', timeout: 300_000 });

@@ -1,7 +1,6 @@
 /** Rehearsals of devices that hold more than keys: certificates, users and quorum values, aliases and tags. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test, vi } from 'vitest';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
@@ -11,13 +10,14 @@ import { OfficerAtTerminal } from '../support/cloudhsm/quorum-officers.ts';
 import { errorOf } from '../support/hosts/shared-fixture.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { aKmsService } from '../support/kms/kms-service-client.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 vi.setConfig({ testTimeout: 240_000 });
 
 const dirs: string[] = [];
 let dir = '';
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-surroundings-'));
+  dir = temporaryFolder();
   dirs.push(dir);
 });
 afterAll(() => {

@@ -1,13 +1,12 @@
 /** Tests that people get from the files of `init` to a migration by typing the commands that keyferry prints. */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 function emptyFolder(): { readonly cwd: string; readonly keyferry: (line: string) => Promise<Said> } {
-  const cwd = mkdtempSync(join(tmpdir(), 'keyferry-starter-'));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  const cwd = folderOfTest();
   return { cwd, keyferry: (line) => runCli(line.split(' '), { cwd }) };
 }
 

@@ -1,12 +1,12 @@
 /** Runs the commands that try a route as an operator does, on two SoftHSM tokens with few mechanisms. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const PIN = 'pin-of-trials';
 const NAMES = ['frankfurt', 'dublin'];
@@ -15,7 +15,7 @@ const MECHANISMS = ['RSA_PKCS_KEY_PAIR_GEN', 'RSA_PKCS', 'AES_KEY_GEN', 'AES_ECB
 
 /** `listed`: the mechanisms of both tokens, or null for all that SoftHSM has. */
 function twoTokens(listed: readonly string[] | null = MECHANISMS) {
-  const cwd = mkdtempSync(join(tmpdir(), 'keyferry-trials-'));
+  const cwd = temporaryFolder();
   const env = { SOFTHSM2_CONF: join(cwd, 'softhsm2.conf'), PIN };
   const tool = (program: string, ...args: string[]): string =>
     execFileSync(program, args, { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' });

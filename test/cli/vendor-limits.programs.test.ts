@@ -1,11 +1,9 @@
 /** `migrate` leads past the habits and limits that Thales and AWS document. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 test('a triple-DES key gets an AES successor on a cluster in FIPS mode, with the input that the plan names', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'cloudhsm', ', fips: true'));
@@ -20,8 +18,7 @@ test('a triple-DES key gets an AES successor on a cluster in FIPS mode, with the
 });
 
 test('a pair without an id, as the samples of Thales create it, gets a successor with an id', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-no-id-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const { module, pin, conf } = makeSoftHsmToken({ dir, label: 'old' });
   const env = { SOFTHSM2_CONF: conf, PIN: pin };
   const pair = ['--keypairgen', '--key-type', 'EC:prime256v1', '--label', 'signer'];

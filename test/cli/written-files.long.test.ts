@@ -3,12 +3,12 @@
  * files.
  */
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { lastJson, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const makeKeys = (...labels: readonly string[]): string => `keyferry: 1
 playbook: make-keys
@@ -24,7 +24,7 @@ const PACK = ['yubihsm-to-cloud-package', '-i', 'service=google', '-i', 'wrappin
 
 let dir = '';
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-written-'));
+  dir = temporaryFolder();
   mkdirSync(join(dir, 'packages'));
   const devices = 'devices:\n  token: { adapter: yubihsm, driver: simulated, state: state }\n';
   writeFileSync(join(dir, 'devices.yaml'), devices, { mode: 0o600 });

@@ -3,13 +3,11 @@
  * errors, and CSRs.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice } from '../../src/device/adapter.ts';
 import { CURVES, type KeyRef } from '../../src/keys/key-record.ts';
-
 import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,
@@ -19,6 +17,7 @@ import {
   publicHalfOf,
   wrapWith,
 } from '../support/pkcs11/pkcs11-private-keys.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const HYBRIDS = [
   ['rsa-aes-kwp-sha1', 'sha1'],
@@ -29,7 +28,7 @@ const HYBRIDS = [
 export function requestDetails(name: string, factory: () => Promise<KeyDevice>, kinds: readonly string[]): void {
   describe(`${name}: CSRs`, () => {
     it.each(kinds)('are signed by a %s key inside the device, and accepted by openssl', async (kind) => {
-      const dir = mkdtempSync(join(tmpdir(), 'keyferry-request-'));
+      const dir = temporaryFolder();
       const device = await factory();
       try {
         const { privateKey: key } = await makeSigningPair(device, kind, { label: 'asks', extractable: false });

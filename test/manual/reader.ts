@@ -1,19 +1,18 @@
 /** Types commands into a folder, as a reader of the manual does. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-
 import { expect, onTestFinished } from 'vitest';
 import { type CliResult, installCli, REPOSITORY, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 /** The width of the reader's terminal. Wider output would not fit into a rendered page. */
 const COLUMNS = 110;
 
 export class Reader {
-  readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-manual-'));
+  readonly #root = folderOfTest();
   /** Programs in this folder come first on the PATH. */
   readonly bin = dirname(installCli(join(this.#root, 'bin')));
   readonly env: Record<string, string> = {
@@ -26,10 +25,6 @@ export class Reader {
   dir = this.#root;
   /** The stdout and stderr of all commands so far. */
   seen = '';
-
-  constructor() {
-    onTestFinished(() => rmSync(this.#root, { recursive: true, force: true }));
-  }
 
   write(name: string, content: string | Uint8Array, mode = 0o600): void {
     const path = resolve(this.dir, name);

@@ -2,22 +2,14 @@
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  appendFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makeNssToken } from '../support/modules/nss.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 import { installed } from '../support/runner/installed.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import type { Label } from './oracle.ts';
 
 /** NSS in FIPS mode wants three classes of characters, and openCryptoki takes at most eight characters. */
@@ -38,7 +30,7 @@ export interface Token {
 
 /** The folder, the environment and the servers that the two tokens of a pair share. */
 export class Computer {
-  readonly dir = mkdtempSync(join(tmpdir(), 'modules-'));
+  readonly dir = temporaryFolder();
   readonly env: Record<string, string> = {
     HOME: this.dir,
     XDG_RUNTIME_DIR: this.dir,
@@ -108,7 +100,7 @@ function fromCondaForge(spec: string): string {
     throw new Error(
       `The tests fetch ${spec} from conda-forge. Install micromamba: conda install -c conda-forge micromamba`,
     );
-  const prefix = join(mkdtempSync(join(tmpdir(), 'conda-')), 'prefix');
+  const prefix = join(temporaryFolder(), 'prefix');
   const channel = ['--override-channels', '--channel', 'conda-forge'];
   execFileSync('micromamba', ['create', '--yes', '--quiet', '--always-copy', '--prefix', prefix, ...channel, spec]);
   // The group may write to the files of conda-forge, and keyferry refuses such a module.

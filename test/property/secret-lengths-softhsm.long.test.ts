@@ -3,11 +3,10 @@
  * receiver must get exactly the bytes of each key, or the plan must have blocked it. The soak test has every length.
  */
 import { createDecipheriv, createHash, generateKeyPairSync, privateDecrypt } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
@@ -16,6 +15,7 @@ import { aSecret, write } from '../support/modules/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
 import { sized } from '../support/runner/sizes.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
 /** The limits of AES key wrap, of HMAC blocks, of the services, and of RSA-OAEP with 2048 and 3072 bits. */
 const EDGES = [1, 8, 20, 28, 32, 33, 64, 100, 214, 215, 254, 255, 256, 512, 520];
@@ -26,7 +26,7 @@ const LENGTHS = sized(
 const secrets = LENGTHS.map((length) => aSecret(`payments-${length}`, KEY.GENERIC_SECRET, length));
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-lengths-'));
+const dir = folderOfFile();
 const receiver = generateKeyPairSync('rsa', { modulusLength: 4096 });
 const RECEIVER_PEM = receiver.publicKey.export({ type: 'spki', format: 'pem' });
 let env: Readonly<Record<string, string>>;
@@ -42,7 +42,6 @@ beforeAll(() => {
   for (const secret of secrets) write(module, session, secret);
   writeFileSync(join(dir, 'receiver.pem'), RECEIVER_PEM);
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 const hsm = (token: string, adapter = 'pkcs11') =>
   ({ adapter, driver: 'pkcs11', module: SOFTHSM_MODULE, token, pin: { env: 'PIN' } }) as const;

@@ -1,11 +1,11 @@
 /** SoftHSM can store a whole key with CKA_TOKEN = false. These tests change that byte in the file of a key. */
 import { execSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 /** A file has its generation, and then the type, kind and value of each attribute. Numbers have eight bytes. */
 const CLASS_AT = 31;
@@ -13,7 +13,7 @@ const TOKEN_AT = 48;
 const SECRET_KEY = 4;
 
 function tokensWithKey(keyOptions: string) {
-  const dir = mkdtempSync(join(tmpdir(), 'damaged-'));
+  const dir = temporaryFolder();
   const env = { SOFTHSM2_CONF: makeSoftHsmToken({ dir, label: 'old' }).conf, PIN: '1234' };
   makeSoftHsmToken({ dir, label: 'new' });
   const device = (token: string) =>

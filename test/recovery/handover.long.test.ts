@@ -2,10 +2,9 @@
  * Kills the runs that pack and unpack keys between two SoftHSM tokens again and again. Every key must arrive once, with
  * one file and one receipt.
  */
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { runKilling, withoutEmptyObjects } from '../support/cli/killed-runs.ts';
@@ -13,11 +12,11 @@ import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../s
 import { KEY, PlainModule } from '../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../support/modules/softhsm.ts';
 import { sized } from '../support/runner/sizes.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
 const KILLS = sized(2, 12);
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-handover-'));
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = folderOfFile();
 
 const objects: readonly (SecretKind | PairKind)[] = [
   ...Array.from({ length: sized(15, 40) }, (_, n) => aSecret(`aes-${n}`, KEY.AES, 32)),

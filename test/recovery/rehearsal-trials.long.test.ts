@@ -3,18 +3,18 @@
  * playbook-trials.long.test.ts rehearses every playbook.
  */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { beforeAll, expect, test, vi } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { rehearsePlaybook } from '../support/playbooks/playbook-trials.ts';
 import { everyNth, sized } from '../support/runner/sizes.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
 vi.setConfig({ testTimeout: 1_800_000, hookTimeout: 60_000 });
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-trials-'));
+const dir = folderOfFile();
 
 beforeAll(async () => {
   const device = (name: string): string => `  ${name}: { adapter: pkcs11, driver: simulated, state: state/${name} }`;
@@ -23,7 +23,6 @@ beforeAll(async () => {
   for (const [name, count] of Object.entries({ source: '6', target: '2' }))
     expect(await runCli(['simulator', 'fill', name, '--count', count], { cwd: dir })).toMatchObject({ code: 0 });
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 const MANY = sized(1, 50);
 /** The first trial of the seed 14 is killed at changes of a device, so its kills do not depend on speed. */

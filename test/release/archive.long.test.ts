@@ -7,27 +7,24 @@ import {
   appendFileSync,
   cpSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { isShown } from '../manual/output.ts';
 import { commandsOf, type PrintedCommand } from '../manual/page.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';
 import { sized, soakTest } from '../support/runner/sizes.ts';
+import { folderOfFile } from '../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-release-test-'));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = folderOfFile();
 
 const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));
 const { version } = readJson(REPOSITORY, 'package.json');

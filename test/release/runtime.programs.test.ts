@@ -1,9 +1,9 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { hostNeeds } from '../../scripts/release/host-needs.ts';
 import { inspectRuntime, runtimeWarnings } from '../../scripts/release/runtime.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const PLAIN = [
   'linux-vdso.so.1',
@@ -14,8 +14,7 @@ const PLAIN = [
 
 /** Writes a stub that answers as a program `node` does. archive.long.test.ts uses a real one. */
 function runtime(answer: object, license: string | null = 'Node.js is licensed for use as follows'): string {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-runtime-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = folderOfTest();
   mkdirSync(join(dir, 'bin'));
   const whole = { version: '24.1.0', platform: `${process.platform}-${process.arch}`, libraries: PLAIN, ...answer };
   writeFileSync(join(dir, 'bin/node'), `#!/bin/sh\necho '${JSON.stringify(whole)}'\n`, { mode: 0o755 });

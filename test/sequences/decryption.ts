@@ -2,15 +2,14 @@
  * Opens the listed files through the devices that stay, as an application does. It uses no bytes of a key, so it
  * notices a device that has the key and lacks the algorithm.
  */
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { CKG, CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError, type Mechanism } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { openKmsService } from '../../src/simulators/kms/kms-service.ts';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { oaep } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { inHsm, type TokenKind } from './device-keys.ts';
 import type { Device, Fixture } from './fixture.ts';
 import { type Encryption, type FileName, listedEncryptions } from './listed-files.ts';
@@ -40,7 +39,7 @@ async function opens(fixture: Fixture, device: Device, name: FileName): Promise<
   const state = fixture.path(fixture.site, fixture.nameOf(device));
   if (!existsSync(state)) return false;
   // The calls go to a copy of the device, so that no audit log shows them.
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-oracle-'));
+  const dir = temporaryFolder();
   try {
     cpSync(state, dir, { recursive: true });
     const bytes = readFileSync(fixture.path(fixture.site, name));

@@ -1,12 +1,12 @@
 /**
  * Loads a copy of the built keyferry in which some text is replaced, so that `src` needs no switch for a protection.
  */
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished } from 'vitest';
+import { expect } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { supportProgram } from '../support/runner/support-program.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 import type { CommandLine } from './fixture.ts';
 
 /** `file` is a path in dist/, and must contain `text` exactly once. */
@@ -14,8 +14,7 @@ export type Replacement = readonly [file: string, text: string, replacement: str
 
 /** Only inside of a test. */
 export async function faultyBuild(replacements: readonly Replacement[]): Promise<CommandLine> {
-  const parent = mkdtempSync(join(tmpdir(), 'keyferry-faulty-'));
-  onTestFinished(() => rmSync(parent, { recursive: true, force: true }));
+  const parent = folderOfTest();
   // Node.js loads the files below a folder with this name without a transformation (see vitest.config.ts).
   const root = join(parent, 'dist');
   mkdirSync(root);

@@ -1,9 +1,9 @@
 /**
  * Copies of a fixture after each step of a recipe. They are built once, so that a sequence can begin anywhere in a job.
  */
-import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import type { Fixture } from './fixture.ts';
 import type { History } from './history.ts';
 import type { Theme } from './themes.ts';
@@ -22,7 +22,7 @@ export function restoreFolder(from: string, to: string): void {
 }
 
 export class Snapshots {
-  readonly #root = mkdtempSync(join(tmpdir(), 'keyferry-sequences-'));
+  readonly #root = temporaryFolder();
   /** Journals contain absolute paths, so all sequences begin in this folder, one after the other. */
   readonly fixtureDir = join(this.#root, 'projects', 'first');
   readonly #taken = new Map<string, Snapshot>();

@@ -3,23 +3,22 @@
  * wrapping pair and unwraps the key, and cmu imports the public key. keyferry's two commands replace the vendor's menu.
  * The output of steps 4.1 and 4.2 is compared line by line.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { openKeyMgmtUtil } from '../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
 import { openLunaClient } from '../../src/simulators/consoles/luna-client/open-luna-client.ts';
 import { createScript, runConsole } from '../../src/simulators/consoles/terminals.ts';
-
 import { aFixture, consoleCluster, keyHandleIn, PASSWORDS } from '../support/cloudhsm/console-fixture.ts';
 import { aLunaFixture, anAesKey, importedHandle, PIN } from '../support/cloudhsm/luna-client-fixture.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const START = process.cwd();
 let folder = '';
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-classic-'));
+  folder = temporaryFolder();
   process.chdir(folder);
 });
 afterEach(() => {

@@ -4,14 +4,14 @@
  * are listed here with their reasons.
  */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { EDITIONS } from '../../src/simulators/consoles/editions.ts';
 import { type Exchange, runTranscript, type Slip } from '../support/cloudhsm/console-transcript.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { CanarySearch, filesBelow, text } from '../support/secrets/canary-search.ts';
 import { simulatedKeys } from '../support/secrets/canary-simulated-keys.ts';
 
@@ -21,7 +21,7 @@ const clusters: SimulatedCluster[] = [];
 let folder = '';
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-transcript-'));
+  folder = temporaryFolder();
   process.chdir(folder);
 });
 

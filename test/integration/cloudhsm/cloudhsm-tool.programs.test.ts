@@ -3,8 +3,7 @@
  * answers like cloudhsm-cli.
  */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KeyDevice, OpenContext } from '../../../src/device/adapter.ts';
@@ -13,6 +12,7 @@ import { Secret } from '../../../src/keys/secret.ts';
 import { openDevice } from '../../support/engine/adapters.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { makeKey, openContext } from '../../support/pkcs11/pkcs11-devices.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PINS: Readonly<Record<string, string>> = { 'admin-pin': 'officer1:password-1' };
 
@@ -44,8 +44,7 @@ interface Fixture {
 }
 
 async function aFixture(more: Readonly<Record<string, unknown>> = {}): Promise<Fixture> {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-tool-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = folderOfTest();
   const know = (keys: readonly unknown[]) =>
     writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ users: ['user4', 'user5'], keys }));
   know([]);

@@ -3,10 +3,9 @@
  * partition. The result must be the same as after a run.
  */
 import { randomBytes } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { type CliResult, lastJson } from '../../support/cli/built-cli.ts';
@@ -20,6 +19,7 @@ import {
   runbookOf,
   runCommands,
 } from '../../support/cloudhsm/runbook-fixture.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { errorOf } from '../../support/secrets/canary-refusals.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
 
@@ -33,8 +33,7 @@ interface Fixture {
 
 /** `devices`: name → settings as YAML flow pairs. */
 function aFixture(devices: Readonly<Record<string, string>>): Fixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-runbook-people-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const lines = Object.entries(devices).map(([name, values]) => `  ${name}: { ${values} }`);
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
   for (const folder of ['keys', 'quorum']) mkdirSync(join(dir, folder), { mode: 0o700 });

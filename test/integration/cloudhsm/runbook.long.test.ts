@@ -2,13 +2,13 @@
  * Executes a runbook in the simulated consoles. It must create the same keys as a run of the same playbook on a copy of
  * the same clusters.
  */
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type CliResult, lastJson } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { playRunbook, runbookOf } from '../../support/cloudhsm/runbook-fixture.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
 
 interface Fixture {
@@ -23,8 +23,7 @@ interface Key {
 }
 
 function aFixture(): Fixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-runbook-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const device = (name: string) =>
     `  ${name}: { adapter: cloudhsm, driver: simulated, state: state/${name}, nodes: 2 }`;
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', device('old'), device('new'), ''].join('\n'), { mode: 0o600 });

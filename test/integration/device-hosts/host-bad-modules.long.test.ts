@@ -1,6 +1,5 @@
 /** Tests device hosts with modules that crash or hang inside their own code. */
-import { mkdtempSync, readdirSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HostedDeviceOptions, openHostedDevice } from '../../../src/adapters/pkcs11/host/hosted-device.ts';
@@ -8,12 +7,13 @@ import type { KeyDevice } from '../../../src/device/adapter.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { PLAIN_PROFILE } from '../../support/hosts/host-profile.ts';
 import { badModule } from '../../support/modules/bad-modules/compile.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let home: string;
 let open: KeyDevice[];
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'keyferry-home-'));
+  home = temporaryFolder();
   open = [];
 });
 

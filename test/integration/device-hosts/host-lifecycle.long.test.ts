@@ -1,5 +1,4 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -12,6 +11,7 @@ import type { KeyRef } from '../../../src/keys/key-record.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { isAlive, processIdentityOf } from '../../../src/storage/process-mark.ts';
 import { supportProgram } from '../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'host-pin-5512';
 const FAKE = pathToFileURL(supportProgram('hosts/host-fake-main'));
@@ -22,7 +22,7 @@ let open: KeyDevice[];
 let pinsAsked: number;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-host-'));
+  folder = temporaryFolder();
   log = join(folder, 'log');
   writeFileSync(log, '');
   open = [];

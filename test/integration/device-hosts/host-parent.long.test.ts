@@ -1,8 +1,7 @@
 /** Tests what happens to device hosts when the engine receives a signal or dies. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,12 +9,13 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { awaitOrphanedHosts } from '../../../src/adapters/pkcs11/host/host-register.ts';
 import { isAlive, type ProcessMark, processIdentityOf } from '../../../src/storage/process-mark.ts';
 import { supportProgram } from '../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let folder: string;
 let started: ProcessMark[];
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-host-parent-'));
+  folder = temporaryFolder();
   writeFileSync(join(folder, 'log'), '');
   started = [];
 });

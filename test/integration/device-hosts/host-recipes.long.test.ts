@@ -1,8 +1,7 @@
 /** Runs the recipes for HSM clients on other hosts as they are printed, with real ssh connections to SoftHSM. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -13,6 +12,7 @@ import { PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { TokenOracle } from '../../support/modules/token-oracle.ts';
 import { readFences } from '../../support/repository/markdown.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const RECIPES = readFileSync(join(REPOSITORY, 'docs/2-move/other-hosts.md'), 'utf8').split(/^## (?=A host on)/m);
 
@@ -22,7 +22,7 @@ function printed(heading: string, language: string): string[] {
   return readFences(recipe).flatMap((fence) => (fence.language === language ? [fence.text] : []));
 }
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-remote-'));
+const dir = temporaryFolder();
 let hosts: SshHosts;
 let env: Record<string, string | undefined>;
 

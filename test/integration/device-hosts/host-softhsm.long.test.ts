@@ -2,8 +2,7 @@
  * Tests device hosts with SoftHSM: a login that must not be repeated, many calls at the same time, and a host that is
  * killed during a call.
  */
-import { mkdtempSync, readdirSync, readFileSync, renameSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type HostedDeviceOptions, openHostedDevice } from '../../../src/adapters/pkcs11/host/hosted-device.ts';
@@ -13,6 +12,7 @@ import type { KeyRecord, KeyRef } from '../../../src/keys/key-record.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { PLAIN_PROFILE } from '../../support/hosts/host-profile.ts';
 import { makeSoftHsmToken, type SoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'softhsm-pin-8841';
 
@@ -26,7 +26,7 @@ beforeAll(() => {
 });
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'keyferry-home-'));
+  home = temporaryFolder();
   open = [];
 });
 

@@ -3,8 +3,7 @@
  * other host and the engine are killed in turn. Afterwards every key must be there once, and nothing else.
  */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
@@ -30,6 +29,7 @@ import {
 import { KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, type SoftHsmToken } from '../../support/modules/softhsm.ts';
 import { sized, soakTest } from '../../support/runner/sizes.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const HOSTS = ['classic-client', 'cluster-client'] as const;
 const PIN = 'pin-48151623';
@@ -39,7 +39,7 @@ const ENTRIES = 12;
 /** With this many kills, each kind of process dies once for each host. */
 const FEWEST_KILLS = VICTIMS.length * HOSTS.length;
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-hosts-'));
+const dir = temporaryFolder();
 const command = installCli(dir);
 let hosts: SshHosts;
 let tokens: Record<'old' | 'new', SoftHsmToken>;

@@ -2,8 +2,7 @@
  * Tests devices on another host. A program in place of ssh runs the remote side on this computer, with its own home
  * directory and environment.
  */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
@@ -17,6 +16,7 @@ import {
   startCli,
 } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'simulated-password';
 const KEYS = 12;
@@ -31,7 +31,7 @@ interface Fixture {
 }
 
 function makeFixture(cluster = 'host: there'): Fixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-remote-'));
+  const dir = temporaryFolder();
   mkdirSync(join(dir, 'bin'));
   symlinkSync(join(REPOSITORY, 'test/support/hosts/fake-ssh.mjs'), join(dir, 'bin/ssh'));
   installCli(join(dir, 'bin'));

@@ -1,6 +1,5 @@
 /** Tests the login to a device on another host after a broken connection. `fake-ssh.mjs` stands for ssh. */
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -8,10 +7,11 @@ import { abandonedProcesses } from '../../../src/device/hosting/remote-processes
 import { Secret } from '../../../src/keys/secret.ts';
 import { openRemoteDevice } from '../../../src/session/devices/remote-device.ts';
 import { installCli, REPOSITORY } from '../../support/cli/built-cli.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let dir: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-logins-'));
+  dir = temporaryFolder();
   for (const folder of ['bin', 'here']) mkdirSync(join(dir, folder), { mode: 0o700 });
   symlinkSync(join(REPOSITORY, 'test/support/hosts/fake-ssh.mjs'), join(dir, 'bin/ssh'));
   installCli(join(dir, 'bin'));

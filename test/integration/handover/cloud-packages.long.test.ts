@@ -4,12 +4,12 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const OPENER = join(REPOSITORY, 'test/support/files/open-cloud-package.py');
 
@@ -34,7 +34,7 @@ prepare:
 
 let dir = '';
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-packages-'));
+  dir = temporaryFolder();
   cpSync(join(REPOSITORY, 'playbooks/hsm-to-cloud-package.yaml'), join(dir, 'pack.yaml'));
   cpSync(join(REPOSITORY, 'playbooks/yubihsm-to-cloud-package.yaml'), join(dir, 'pack-yubihsm.yaml'));
   writeFileSync(

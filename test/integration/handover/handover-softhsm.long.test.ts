@@ -2,19 +2,18 @@
  * Carries keys in a folder between two SoftHSM tokens that have nothing else in common, and compares them with what
  * hsm-to-hsm makes.
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../../support/modules/object-kinds.ts';
 import { CK, KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-handover-'));
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = folderOfFile();
 
 const token = (place: string, label = place) => makeSoftHsmToken({ dir: join(dir, place), label, pin: PIN });
 const places = { berlin: token('berlin'), london: token('london') };

@@ -3,21 +3,20 @@
  * in the output, plans, journals, reports or command lines, nor in files that a killed run leaves behind.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { lastJson } from '../../support/cli/built-cli.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { CanaryFixture } from '../../support/secrets/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow } from '../../support/secrets/canary-search.ts';
 import { simulatedKeys } from '../../support/secrets/canary-simulated-keys.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
 
 function plaintextCanaries(): CanaryFixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-clear-canary-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const names = ['old', 'new', 'cluster'];
   const lines = names.map((name) => `  ${name}: { adapter: cloudhsm, driver: simulated, state: state/${name} }`);
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
@@ -88,8 +87,7 @@ describe('keys in plaintext', () => {
   });
 
   it('that move from a YubiHSM into KMS are only on the device and in KMS', async () => {
-    const dir = mkdtempSync(join(tmpdir(), 'keyferry-clear-canary-'));
-    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const dir = folderOfTest();
     const quotas = '{ GetParametersForImport: 0, CreateKey: 0, ImportKeyMaterial: 0 }';
     writeFileSync(
       join(dir, 'devices.yaml'),

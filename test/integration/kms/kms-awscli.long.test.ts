@@ -4,19 +4,19 @@
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { type AwsResult, aws, type ServedKms, serveBuiltKms } from '../../support/kms/kms-service-served.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let dir: string;
 let served: ServedKms;
 let url: string;
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-awscli-'));
+  dir = temporaryFolder();
   served = await serveBuiltKms(['--signatures', 'full', '--state', 'state'], { cwd: dir });
   url = served.facts.url ?? '';
 });

@@ -3,8 +3,7 @@
  * AWS's SDKs for Python and JavaScript look at the result, without keyferry's code.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   DecryptCommand,
@@ -25,6 +24,7 @@ import {
   type ServedKms,
   serveBuiltKms,
 } from '../../support/kms/kms-service-served.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const ENV = { ...CREDENTIALS, AWS_EC2_METADATA_DISABLED: 'true', HOME: '/nonexistent' };
 const ALIAS = 'alias/keyferry/payments-0001';
@@ -90,7 +90,7 @@ const keyId = async (name = 'payments-0001'): Promise<string> =>
   (await keysOn('account')).find(({ label }) => label === name)?.id ?? '';
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-kms-rotate-'));
+  dir = temporaryFolder();
   kms = await serveBuiltKms(['--signatures', 'full', '--state', 'served'], { cwd: dir });
   const servedIn = async (region: string) =>
     [

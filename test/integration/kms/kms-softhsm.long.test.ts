@@ -4,8 +4,7 @@
  * child process, like every PKCS#11 module.
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../../src/adapters/kms/settings.ts';
@@ -22,6 +21,7 @@ import {
   serveBuiltKms,
 } from '../../support/kms/kms-service-served.ts';
 import { SOFTHSM_MODULE } from '../../support/modules/softhsm.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 import { CanaryFixture } from '../../support/secrets/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow, type Place } from '../../support/secrets/canary-search.ts';
 
@@ -39,7 +39,7 @@ let objects: readonly string[];
 let foundInKms = 0;
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-kms-softhsm-'));
+  dir = temporaryFolder();
   token = new KnownToken('old-hsm');
   keys = [
     ...Array.from({ length: AES_KEYS }, (_, n) => token.makeAes(`payments-aes-${n}`)),

@@ -1,6 +1,3 @@
-/** The benchmark gives both sides the same work, and says what it has not measured. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as koffi from 'koffi';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -12,17 +9,12 @@ import { ulongAttribute } from '../../../src/adapters/pkcs11/module/attribute-co
 import { CKA, CKM } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { ModuleFunctions, RunningCalls } from '../../../src/adapters/pkcs11/native/module-functions.ts';
 import { NativeCryptoki } from '../../../src/adapters/pkcs11/native/native-cryptoki.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const CKU_USER = 1;
 
-function aFolder(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-benchmark-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  return dir;
-}
-
 test('the metered module finds the same primes for every RSA pair, also in two threads at once', async () => {
-  const dir = aFolder();
+  const dir = folderOfTest();
   const file = join(dir, 'calls');
   for (const [name, value] of Object.entries(meterSettings(file))) vi.stubEnv(name, value);
   onTestFinished(() => void vi.unstubAllEnvs());
@@ -51,7 +43,7 @@ test('the metered module finds the same primes for every RSA pair, also in two t
 });
 
 test('without a baseline, the goals for five keys are not measured and not met', async () => {
-  const dir = aFolder();
+  const dir = folderOfTest();
   const options = { dir, baseline: null, rounds: 1, progress: () => undefined };
   const results = await fiveKeysCases(meteredModule(dir), options);
   expect(results.map(({ name, isMet }) => [name, isMet])).toEqual([

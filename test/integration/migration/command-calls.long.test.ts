@@ -1,13 +1,9 @@
-/** Pins the figures of docs/benchmark.md, which a module in front of SoftHSM counts. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { commandCallsCases } from '../../../bench/command-call-cases.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 test('each command logs in once to each token, and needs a fixed number of calls for each key', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-calls-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   // The claims of other tests would make keyferry read the devices again.
   const nodeOptions = ['--import', new URL('../../support/cli/other-computer.mjs', import.meta.url).href];
   const results = await commandCallsCases({ dir, keys: 5, nodeOptions, progress: () => undefined });

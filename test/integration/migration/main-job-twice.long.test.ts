@@ -1,15 +1,15 @@
 /** Leaves the SoftHSM token A for B, and then B for C. `pkcs11-tool` creates the keys and files, and reads them. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { readFile, STATED } from '../../support/files/listed-data.ts';
 import { MigrationFixture, waits, work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../../support/modules/softhsm.ts';
 import { atDay } from '../../support/playbooks/playbook-fixture.ts';
 import { soakTest } from '../../support/runner/sizes.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
 const INPUTS = STATED.replace(' }', ', wrapping_bits: 2048 }');
@@ -33,8 +33,7 @@ async function leave(fixture: MigrationFixture, day: number): Promise<Record<str
 }
 
 async function migrateTwice(folder: 'same' | 'new'): Promise<void> {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-twice-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const [soft] = ['a', 'b', 'c'].map((label) => makeSoftHsmToken({ dir, label, pin: PIN }));
   const env = { SOFTHSM2_CONF: soft?.conf ?? '', PIN };
   const first = new MigrationFixture(['a', 'b', 'c'].map(entry).join(''), env);

@@ -1,6 +1,5 @@
 /** Opens the HTML pages in Chromium, to test them as people see them. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -20,6 +19,7 @@ import { type Browser, startBrowser } from '../../support/journal/browser.ts';
 import { anItem, collect } from '../../support/journal/journal-fixtures.ts';
 import { ledgerAfter, recordedRun } from '../../support/journal/ledger-runs.ts';
 import { aPlanHead, aPlanItem, aRecord, aReportJournal } from '../../support/journal/report-journal.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const KEYS = 10_000;
 const LABELS = "[...document.querySelectorAll('#rows tr')].map((row) => row.cells[0].textContent)";
@@ -34,7 +34,7 @@ const items = Array.from({ length: KEYS }, (_, index) => aPlanItem(index, aRecor
 let dir: string;
 let browser: Browser;
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-pages-'));
+  dir = temporaryFolder();
   browser = await startBrowser();
 }, PATIENCE.timeout);
 afterAll(async () => {

@@ -1,14 +1,14 @@
 /** Entries of the devices file with the same serial number are one device, unless their files or objects prove two. */
-import { linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { linkSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { vendorModule } from '../../support/modules/canary-module.ts';
 import { makeNssToken, type NssToken } from '../../support/modules/nss.ts';
 import { P11_KIT_CLIENT, serveToken } from '../../support/modules/p11-kit.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PIN = 'Abc-1234';
 const ZEROS = '0000000000000000';
@@ -20,8 +20,7 @@ const playbook = (steps: string): string =>
   `keyferry: 1\nplaybook: make\ndevices: { source: pkcs11 }\nprepare:\n${steps}`;
 
 function project() {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-serials-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const env: Record<string, string> = { PIN };
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
   write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: source\nto: target\n');

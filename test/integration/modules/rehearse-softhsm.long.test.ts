@@ -2,10 +2,9 @@
  * Rehearses a migration between two SoftHSM tokens: the simulated devices must show the same keys, and the same plan
  * for the same reasons.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { beforeAll, expect, test, vi } from 'vitest';
 import { ulongBytes } from '../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKK, CKM, CKO, CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { loadNativeModule } from '../../../src/adapters/pkcs11/native/native-module.ts';
@@ -13,11 +12,12 @@ import { parametersOf } from '../../../src/keys/curve.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type TemplateValues, template } from '../../support/pkcs11/cryptoki-templates.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-rehearse-'));
+const dir = folderOfFile();
 const rehearsal = join(dir, 'rehearsal');
 let env: Record<string, string>;
 
@@ -82,7 +82,6 @@ beforeAll(async () => {
     { mode: 0o600 },
   );
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 type Listed = Readonly<Record<string, unknown>>;
 

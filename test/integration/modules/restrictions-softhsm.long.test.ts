@@ -3,8 +3,7 @@
  * the modules show. SoftHSM keeps all restrictions. NSS keeps none of those tested here on the token, so no such key
  * may stay there unless the operator has allowed it.
  */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ulongBytes } from '../../../src/adapters/pkcs11/module/attribute-codec.ts';
@@ -18,6 +17,7 @@ import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type TemplateValues, template } from '../../support/pkcs11/cryptoki-templates.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'pin-48151623';
 
@@ -104,7 +104,7 @@ async function see({ module, session }: End): Promise<Readonly<Record<string, Re
 }
 
 describe('keys with restrictions', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-restrictions-'));
+  const dir = temporaryFolder();
   let env: Record<string, string>;
   let ends: Readonly<Record<'source' | 'other' | 'nss', End>>;
 

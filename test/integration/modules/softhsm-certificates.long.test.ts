@@ -3,19 +3,19 @@
  * a TLS server uses the new keys. SoftHSM and NSS are the new devices, because they answer differently.
  */
 import { X509Certificate } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { type CliResult, lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type KeyPlace, visitServer } from '../../support/modules/tls-application.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-certificates-'));
+const dir = folderOfFile();
 const env = { SOFTHSM2_CONF: '', PIN };
 const places = new Map<string, KeyPlace>();
 let authority: CertificateAuthority;
@@ -80,7 +80,6 @@ prepare:${step('rsa', 'modulus-bits: 2048')}${step('ec', 'curve: P-256')}
   await run('first.yaml');
   await certify('first', 'source');
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 it.each(['soft', 'nss'])('a TLS server uses the certified successors on %s', async (target) => {
   const requests = `requests-${target}`;

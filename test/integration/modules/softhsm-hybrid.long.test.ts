@@ -3,10 +3,9 @@
  * must have the same attributes as copies that come by way of an AES key.
  */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { beforeAll, expect, test, vi } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';
@@ -14,6 +13,7 @@ import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../.
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { sized } from '../../support/runner/sizes.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 60_000 });
 
@@ -80,7 +80,7 @@ const ATTRIBUTES = [
   ...[0x161, 0x162, 0x163, 0x164, 0x165, 0x166, 0x170, 0x171, 0x172, 0x180, 0x202, 0x210, 0x40000212, 0x40000600],
 ];
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-hybrid-'));
+const dir = folderOfFile();
 let env: Record<string, string>;
 interface Token {
   readonly module: PlainModule;
@@ -110,8 +110,6 @@ beforeAll(() => {
   writeFileSync(join(dir, 'devices.yaml'), `devices:\n${devices.join('\n')}\n`, { mode: 0o600 });
   writeFileSync(join(dir, 'two-ways.yaml'), PLAYBOOK);
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 const objects = (prefix: string): (SecretKind | PairKind)[] => [
   ...[16, 24, 32].map((bytes) => aSecret(`${prefix}-aes-${bytes}`, KEY.AES, bytes)),

@@ -4,16 +4,16 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, createHmac, createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';
 import { writeCertificate } from '../../support/modules/object-kinds.ts';
 import { CK, CLASS, type Handle, MECHANISM, PlainModule, type Template } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
 
@@ -25,7 +25,7 @@ const BRAINPOOL = Buffer.from('06092b2403030208010107', 'hex');
 const P256 = Buffer.from('06082a8648ce3d030107', 'hex');
 const SECRET = randomBytes(32);
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-key-types-'));
+const dir = folderOfFile();
 let env: Record<string, string>;
 let module: PlainModule;
 /** The public keys on the old token as SPKI, by the label of the private key. */
@@ -89,8 +89,6 @@ beforeAll(() => {
   makeSecret(session, 'hmac', SHA256_HMAC_KEY, SECRET);
   makeSecret(session, 'des2', DES2_KEY, randomBytes(16));
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 test('keys names the exact type of each key', async () => {
   const { stdout } = await runCli(['keys', 'source', '--json'], { cwd: dir, env });

@@ -2,11 +2,10 @@
  * Tests rollbacks on SoftHSM, and checks the result without keyferry's code. Secret keys, key pairs and certificates
  * are deleted, even if the process is killed while the token deletes a key.
  */
-import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { canaryModule } from '../../support/modules/canary-module.ts';
@@ -14,9 +13,10 @@ import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../.
 import { KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { sized } from '../../support/runner/sizes.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-rollback-'));
+const dir = folderOfFile();
 let module: PlainModule;
 let env: Record<string, string>;
 
@@ -40,8 +40,6 @@ beforeAll(() => {
   writeFileSync(join(dir, 'devices.yaml'), devices, { mode: 0o600 });
   copyFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), join(dir, 'playbook.yaml'));
 });
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 /** Moves keys with this prefix. `see` shows what is on a token. */
 async function migrated(prefix: string) {

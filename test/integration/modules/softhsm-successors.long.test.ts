@@ -2,16 +2,16 @@
  * Successors on SoftHSM: new keys that can do what the old ones could, and that are generated once, however often
  * somebody asks.
  */
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-successors-'));
+const dir = folderOfFile();
 const env = { SOFTHSM2_CONF: '', PIN: 'pin-48151623' };
 
 /** The run that generated the successors. */
@@ -60,7 +60,6 @@ beforeAll(async () => {
   );
   expect((await run('run', 'make-keys.yaml', '--yes')).code).toBe(0);
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 it('successors have the names and usage of the old keys, other key material, and a stronger type on request', async () => {
   // This plan keeps the types of the old keys. The next test runs it after the successors were generated.

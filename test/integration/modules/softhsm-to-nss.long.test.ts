@@ -2,8 +2,7 @@
  * Moves keys of all kinds between two different PKCS#11 modules, in both directions, and checks them without keyferry's
  * code. A TLS server uses two of the key pairs before and after the move.
  */
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
@@ -23,6 +22,7 @@ import { CK, CLASS, type Handle, KEY, PlainModule } from '../../support/modules/
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type KeyPlace, visitServer } from '../../support/modules/tls-application.ts';
 import { sized } from '../../support/runner/sizes.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 vi.setConfig({ testTimeout: 300_000 });
 
@@ -67,7 +67,7 @@ async function expectServer({ module, open, place }: Token, { label, id, certifi
 }
 
 describe('a migration between SoftHSM and NSS', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-two-modules-'));
+  const dir = temporaryFolder();
   let env: Record<string, string>;
   let tokens: Record<'soft' | 'other' | 'nss', Token>;
 

@@ -3,10 +3,9 @@
  * object twice. If they cannot see each other, the last run reports what exists twice, and so does every retry until
  * somebody has deleted the second copy.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { type CliResult, lastJson, REPOSITORY, startCli, untilStopped } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { aPair, aSecret, write, writeCertificate } from '../../support/modules/object-kinds.ts';
@@ -21,9 +20,10 @@ import {
 } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { sized } from '../../support/runner/sizes.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-two-people-'));
+const dir = folderOfFile();
 const env = { SOFTHSM2_CONF: '', PIN };
 let module: PlainModule;
 
@@ -129,7 +129,6 @@ beforeAll(() => {
   const devices = `devices:\n  source: ${device('old')}\n  target: ${device('new')}\n`;
   writeFileSync(join(dir, 'devices.yaml'), devices, { mode: 0o600 });
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 test.each(Object.entries(KINDS))('a %s arrives once, and the second person is refused', async (name, kind) => {
   const label = `${name}-seen`;

@@ -4,10 +4,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createDecipheriv, randomBytes } from 'node:crypto';
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { CKK, CKM, CKO, CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { loadNativeModule } from '../../../src/adapters/pkcs11/native/native-module.ts';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
@@ -20,11 +19,12 @@ import { vendorModule } from '../../support/modules/canary-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { template } from '../../support/pkcs11/cryptoki-templates.ts';
 import { listKeys, makeRoute, openContext, refOf, unwrapCall, wrapCall } from '../../support/pkcs11/pkcs11-devices.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
 const TYPED_PIN = 'typed-2342';
 const DATA_KEY = randomBytes(32);
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-vendors-'));
+const dir = folderOfFile();
 let env: Record<string, string>;
 const MODULES: Record<string, string> = {};
 
@@ -98,7 +98,6 @@ beforeAll(async () => {
   }
   copyFileSync(join(REPOSITORY, 'playbooks/hsm-to-hsm.yaml'), join(dir, 'hsm-to-hsm.yaml'));
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 /** What `keyferry keys` says about the private key `signer`. */
 async function signerOn(device: string): Promise<{ readonly exportable: boolean; readonly reason: string | null }> {

@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
@@ -14,6 +13,7 @@ import { keyferry } from '../../support/cli/cli-in-process.ts';
 import { ADAPTERS, openDevice } from '../../support/engine/adapters.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { makeSigningPair } from '../../support/pkcs11/pkcs11-private-keys.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const NO_USE = { encrypt: false, decrypt: false, wrap: false, unwrap: false, sign: false, verify: false };
 
@@ -47,7 +47,7 @@ const SECRETS: readonly (readonly [string, Record<string, unknown>, string, RegE
 let dir = '';
 
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-survey-'));
+  dir = temporaryFolder();
   mkdirSync(join(dir, 'home'), { mode: 0o700 });
   const old = makeSoftHsmToken({ dir: join(dir, 'softhsm'), label: 'old', pin: '1234' });
   makeSoftHsmToken({ dir: join(dir, 'softhsm'), label: 'new', pin: '1234' });

@@ -11,8 +11,7 @@ import {
   publicEncrypt,
   randomBytes,
 } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Finding, KeyDevice } from '../../../src/device/adapter.ts';
@@ -25,11 +24,12 @@ import { makeNssToken } from '../../support/modules/nss.ts';
 import { CK, CLASS, KEY, PlainModule, type Template } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { openContext } from '../../support/pkcs11/pkcs11-devices.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'pin-48151623';
 const SALT = randomBytes(16);
 const IV = randomBytes(16);
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-data-keys-'));
+const dir = temporaryFolder();
 
 type Name = 'soft' | 'nss';
 interface Side {

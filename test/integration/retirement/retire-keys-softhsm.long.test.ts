@@ -3,10 +3,9 @@
  * calls of the test, not with keyferry: after each step, after a rollback, and at last when the keys are gone.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';
@@ -14,9 +13,10 @@ import { PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { TokenOracle } from '../../support/modules/token-oracle.ts';
 import { atDay, PLAYBOOKS, RETIREMENT } from '../../support/playbooks/playbook-fixture.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 import { errorOf } from '../../support/secrets/canary-refusals.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-retirement-'));
+const dir = folderOfFile();
 const env = { SOFTHSM2_CONF: '', PIN: 'pin-48151623' };
 const [STOP_ENCRYPTING, STOP_DECRYPTING] = RETIREMENT;
 const DESTROY = ['run', 'retire-keys-3-destroy.yaml', '--yes', '-i', 'elsewhere=nothing'] as const;
@@ -94,7 +94,6 @@ beforeAll(async () => {
   );
   await done('run', 'adopt.yaml', '--yes');
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 it('the second and the last step refuse keys that are still in use', async () => {
   const early = await run('run', STOP_DECRYPTING, '--yes');

@@ -1,7 +1,6 @@
 /** How keyferry connects to the database of a journal: like psql, as far as its users can see it. */
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Database } from '../../../src/journal/postgres/database.ts';
@@ -9,8 +8,9 @@ import { passwordFor } from '../../../src/journal/postgres/password.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { GUARDED, PostgresServer } from '../../support/hosts/postgres.ts';
 import { errorOf } from '../../support/hosts/shared-fixture.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-connection-'));
+const dir = temporaryFolder();
 const passwords = join(dir, 'passwords');
 let server: PostgresServer;
 beforeAll(async () => {

@@ -4,20 +4,20 @@
  * of the devices from their state files.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ORIGIN, objectTypeName } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState, type StoredObject } from '../../../src/simulators/yubihsm/device-state.ts';
 import { type CliResult, lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const WRAP_KEY = randomBytes(32).toString('hex');
 
 let dir: string;
 beforeEach(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-backup-'));
+  dir = temporaryFolder();
   const device = (name: string): string => `  ${name}: { adapter: yubihsm, driver: simulated, state: state/${name} }\n`;
   write('devices.yaml', `devices:\n${device('token')}${device('spare')}`);
   write('make.yaml', MAKE);

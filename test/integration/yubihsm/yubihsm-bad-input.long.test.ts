@@ -2,16 +2,16 @@
  * Tests errors with a YubiHSM, from the command line. Each gives a clear message, creates nothing on the device and
  * closes its session: all 16 sessions can be opened afterwards.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { serveConnector } from '../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { type CliResult, lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { DeviceClient } from '../../support/yubihsm/yubihsm-device-client.ts';
 
 const PLACES = 16;
@@ -25,8 +25,7 @@ interface Fixture {
 
 /** `token`: settings of the device, as YAML flow pairs. */
 function aFixture(token: string, env: Readonly<Record<string, string>> = {}): Fixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-yubihsm-bad-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
   const account = '{ adapter: kms, driver: simulated, region: eu-west-1, state: state/account }';
   const devices = (settings: string): void =>

@@ -2,11 +2,10 @@
  * Sends the same calls as yubihsm-shell, in the same order, to `keyferry simulator serve yubihsm`, and checks every
  * byte of the replies. The client is in support/yubihsm/yubihsm-shell-bytes.ts and shares no code with keyferry.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CliResult, startCli } from '../../support/cli/built-cli.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 import { bytes, cmac, http, ShellSession } from '../../support/yubihsm/yubihsm-shell-bytes.ts';
 
 interface ServedYubiHsm {
@@ -39,7 +38,7 @@ let served: ServedYubiHsm;
 let url: string;
 
 beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-shell-'));
+  dir = temporaryFolder();
   served = await serveBuiltYubiHsm(['--state', 'state', '--firmware', '2.4'], { cwd: dir });
   ({ url } = served.facts);
 });

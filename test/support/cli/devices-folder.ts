@@ -1,8 +1,8 @@
 /** Creates a private folder with a devices file and the files that it names. The folder is deleted after each test. */
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export interface DevicesFolder {
   readonly path: string;
@@ -11,7 +11,7 @@ export interface DevicesFolder {
 }
 
 export function makeDevicesFolder(): DevicesFolder {
-  const path = realpathSync(mkdtempSync(join(tmpdir(), 'keyferry-devices-')));
+  const path = realpathSync(temporaryFolder());
   afterEach(() => rmSync(path, { recursive: true, force: true }));
   return {
     path,

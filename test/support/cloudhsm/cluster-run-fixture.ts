@@ -5,10 +5,8 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { files } from '../../../src/adapters/files/adapter.ts';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { openRunStore } from '../../../src/journal/run-store.ts';
@@ -23,6 +21,7 @@ import { type RunHandle, type RunResult, resumeRun, startRun } from '../../../sr
 import { ADAPTERS, openDevice } from '../engine/adapters.ts';
 import { fixtureAt, openContext } from '../engine/engine-fixture.ts';
 import { EVERY_WRITE, inputsOf, journalOf, NOBODY } from '../engine/engine-harness.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 const PLAYBOOKS = join(import.meta.dirname, '../../../playbooks');
 
@@ -61,8 +60,7 @@ export class ClusterFixture {
   /** Only inside of a test. */
   constructor(options: ClusterFixtureOptions) {
     this.#options = options;
-    const folder = mkdtempSync(join(tmpdir(), 'keyferry-cluster-'));
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = folderOfTest();
     this.dir = join(folder, 'fixture');
     this.#album = join(folder, 'images');
     mkdirSync(join(this.dir, 'home'), { recursive: true, mode: 0o700 });

@@ -2,12 +2,12 @@
  * The console key_mgmt_util for tests, used by alice. It has a cluster of two HSMs, a folder for files, and a second
  * console for another user.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.ts';
 import { openKeyMgmtUtil } from '../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { aFixture, consoleCluster, type Fixture, keyHandleIn, PASSWORDS } from './console-fixture.ts';
 
 export interface KmuFixture extends Fixture {
@@ -25,8 +25,7 @@ export interface KmuFixture extends Fixture {
 
 /** Closed when the test is over. */
 export async function aKmuFixture(cluster?: SimulatedCluster): Promise<KmuFixture> {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-kmu-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = folderOfTest();
   if (cluster !== undefined) return await loggedIn(cluster, folder, 'alice');
   const own = await consoleCluster();
   onTestFinished(() => own.close());

@@ -1,7 +1,6 @@
 /** Creates officers with their own keys, who sign and type as in a key ceremony. */
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import type { KeyferryError } from '../../../src/errors/keyferry-error.ts';
@@ -9,6 +8,7 @@ import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.t
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { openCloudhsmCli } from '../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { signFile } from '../migration/sign-file.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { aFixture, type Fixture } from './console-fixture.ts';
 
 export interface Ceremony {
@@ -42,8 +42,7 @@ function keysOf(name: string): OfficerKeys {
 
 /** Only inside of a test. */
 export function aCeremony(names: readonly string[] = ['officer1', 'officer2', 'admin']): Ceremony {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-quorum-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = folderOfTest();
   const officers: Record<string, string> = {};
   for (const name of names) {
     const { privateKey, publicKey } = keysOf(name);

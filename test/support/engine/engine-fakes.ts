@@ -1,8 +1,4 @@
-/** A source and a target in memory, and runs on them, for tests of the rules of the engine itself. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import type { ActionCall, ActionResult, BoundDevice, Forecast, Reconciliation } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { StoredEntry } from '../../../src/journal/journal.ts';
@@ -24,6 +20,7 @@ import {
   startRun,
 } from '../../../src/workflows/engine.ts';
 import { ACTIONS, anOutput, aPlaybook, aStep, mainSteps } from '../playbooks/plan-playbook.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { NOBODY } from './engine-harness.ts';
 import { type FakeDevice, type FakeDeviceOptions, type FakeKey, fakeDevice, fakeRecord } from './fake-device.ts';
 
@@ -134,8 +131,7 @@ export function fakeFixture(
     readonly target?: FakeDeviceOptions;
   } = {},
 ): FakeFixture {
-  const home = mkdtempSync(join(tmpdir(), 'keyferry-fakes-'));
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
+  const home = folderOfTest();
   const log: Performed[] = [];
   const counts = new Map<string, number>();
   const fixture = { script: options.script ?? {}, spki: { source: 'pair', target: 'pair' } };

@@ -5,15 +5,14 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { CKA, CKO } from '../../../src/adapters/pkcs11/module/constants.ts';
 import type { BoundDevice, FillRequest, OpenContext } from '../../../src/device/adapter.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { FLAG } from '../../../src/simulators/pkcs11/attributes.ts';
 import { has, type SimulatedObject } from '../../../src/simulators/pkcs11/simulated-object.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { objectsIn } from '../secrets/canary-device-state.ts';
 import { ADAPTERS, openDevice } from './adapters.ts';
 
@@ -34,7 +33,7 @@ export const fixtureAt = (dir: string): Fixture => ({
   home: join(dir, 'home'),
   state: (role) => join(dir, role),
   copy: () => {
-    const copy = newFolder();
+    const copy = folderOfTest();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
     return fixtureAt(copy);
@@ -50,15 +49,9 @@ export function restoreHome(fixture: Fixture, earlier: Fixture): void {
   execFileSync('cp', ['-r', earlier.home, fixture.home]);
 }
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-engine-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
-
 /** Devices with these keys on the source; the home is empty. Only inside of a test. */
 export async function newFixture(...fills: readonly Partial<FillRequest>[]): Promise<Fixture> {
-  const fixture = fixtureAt(newFolder());
+  const fixture = fixtureAt(folderOfTest());
   mkdirSync(fixture.home, { mode: 0o700 });
   const devices = await openDevices(fixture);
   for (const fill of fills) {

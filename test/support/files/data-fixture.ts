@@ -3,12 +3,12 @@
  * them.
  */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPOSITORY } from '../cli/built-cli.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../modules/softhsm.ts';
 import { TokenOracle, type WantedKey } from '../modules/token-oracle.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 import { EncryptedFiles } from './encrypted-files.ts';
 
 const PIN = 'pin-48151623';
@@ -21,7 +21,7 @@ export class DataFixture extends EncryptedFiles {
   readonly env: Readonly<Record<string, string>>;
 
   constructor() {
-    super(mkdtempSync(join(tmpdir(), 'keyferry-data-')));
+    super(temporaryFolder());
     const dir = join(this.dir, 'softhsm');
     const soft = makeSoftHsmToken({ dir, label: 'old', pin: PIN });
     makeSoftHsmToken({ dir, label: 'new', pin: PIN });

@@ -4,8 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { unwrapKw, unwrapKwp, wrapKw, wrapKwp } from '../../../src/keys/aes-key-wrap.ts';
 import { REPOSITORY } from '../cli/built-cli.ts';
@@ -13,6 +12,7 @@ import { makeNssToken } from '../modules/nss.ts';
 import { aPair, type PairKind, write } from '../modules/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule, type Template } from '../modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../modules/softhsm.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 const PIN = 'pin-48151623';
 const CIPHERS = {
@@ -57,7 +57,7 @@ function decryptKey(algorithm: Algorithm, key: Buffer, iv: Buffer, bytes: Buffer
 }
 
 export class DataKeyFixture {
-  readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-data-keys-'));
+  readonly dir = temporaryFolder();
   readonly env: Readonly<Record<string, string>>;
   readonly #devices: Readonly<Record<Place, string>>;
   from: Place = 'soft';

@@ -1,9 +1,9 @@
 /** Creates a folder in which OpenSSL and keytool write keystores, so that no key is stored in the repository. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export const PASSWORD = 'correct-horse-7';
 /** These options shorten the start of Java. */
@@ -22,7 +22,7 @@ export interface KeystoreFolder {
 
 /** Call it at the top level of a test file. */
 export function keystoreFolder(): KeystoreFolder {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-keystore-'));
+  const dir = temporaryFolder();
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
   const path = (name: string): string => join(dir, name);
   const run = (program: string, args: readonly string[], env = {}): Buffer =>

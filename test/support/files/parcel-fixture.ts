@@ -3,18 +3,18 @@
  * people carry between them.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CliResult, startCli } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
 import { PlainModule } from '../modules/plain-module.ts';
 import { makeSoftHsmToken, type SoftHsmToken } from '../modules/softhsm.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 const PIN = 'pin-48151623';
 
 export class ParcelFixture<Place extends string> {
-  readonly dir: string = mkdtempSync(join(tmpdir(), 'keyferry-parcel-'));
+  readonly dir: string = temporaryFolder();
   readonly folder: string = join(this.dir, 'backup');
   readonly #tokens: Readonly<Record<string, SoftHsmToken>>;
 

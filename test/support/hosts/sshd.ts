@@ -5,10 +5,11 @@
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { installed } from '../runner/installed.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 /** Systems take the ports of outgoing connections from 32768 on. */
 const PORTS = [20_000, 32_000] as const;
@@ -29,7 +30,7 @@ interface Listener {
 }
 
 export class SshHosts {
-  readonly #dir = mkdtempSync(join(tmpdir(), 'keyferry-sshd-'));
+  readonly #dir = temporaryFolder();
   readonly #listeners = new Map<string, Listener>();
   readonly #killWithUs = () => this.#killAll();
 

@@ -1,10 +1,9 @@
 /** Controls a Chromium browser without a window through a pipe. https://chromedevtools.github.io/devtools-protocol */
 import { spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync, rmSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { PROGRAMS } from '../../../scripts/test-programs.mjs';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -31,7 +30,7 @@ const PLACES = PROGRAMS.find(({ debianPackage }) => debianPackage === 'chromium'
 
 export async function startBrowser(): Promise<Browser> {
   const program = PLACES.find((place) => existsSync(place)) ?? 'chromium';
-  const profile = mkdtempSync(join(tmpdir(), 'keyferry-browser-'));
+  const profile = temporaryFolder();
   // Without these, Chromium needs a user other than root, a graphics card, and much shared memory. It also looks for
   // updates.
   const options = ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--disable-background-networking'];

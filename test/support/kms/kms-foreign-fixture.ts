@@ -3,14 +3,14 @@
  * is not keyferry's simulator as the target.
  */
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { keyferry, type Said } from '../cli/cli-in-process.ts';
 import { openDevice } from '../engine/adapters.ts';
 import { openContext } from '../engine/engine-fixture.ts';
 import { makeSigningPair } from '../pkcs11/pkcs11-private-keys.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 import type { ForeignKey } from './kms-foreign-keys.ts';
 import { type ForeignService, openForeignKms } from './kms-foreign-service.ts';
 import type { ForeignWays } from './kms-foreign-ways.ts';
@@ -60,7 +60,7 @@ const QUICK =
 /** Only inside of a test. The SDK takes its credentials from the environment. */
 export async function foreignFixture(options: FixtureOptions = {}): Promise<ForeignCli> {
   const { source = 'classic', aes = 2, hmac = 0, pairs = [], labels = [], bits = 256 } = options;
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-foreign-'));
+  const dir = temporaryFolder();
   const kms = await openForeignKms(options.ways, options.keys);
   onTestFinished(async () => {
     await kms.close();

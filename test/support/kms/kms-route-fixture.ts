@@ -5,10 +5,8 @@
 
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { KmsConnection } from '../../../src/adapters/kms/connection.ts';
 import { KmsDevice } from '../../../src/adapters/kms/open-device.ts';
 import { openTransport } from '../../../src/adapters/kms/transport.ts';
@@ -19,7 +17,6 @@ import { inProcessHandler } from '../../../src/simulators/kms/driver.ts';
 import type { KmsFaultPlan } from '../../../src/simulators/kms/faults.ts';
 import { type KmsServiceOptions, openKmsService } from '../../../src/simulators/kms/kms-service.ts';
 import { ADAPTERS, openDevice } from '../engine/adapters.ts';
-
 import {
   type Fixture,
   type OpenedDevices,
@@ -29,6 +26,7 @@ import {
   type Role,
 } from '../engine/engine-fixture.ts';
 import { makeSigningPair } from '../pkcs11/pkcs11-private-keys.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { kmsContext, kmsSettings, openKms } from './kms-device-fixtures.ts';
 
 export const KMS_ROUTES = { 'classic-to-kms': 'classic', 'cloudhsm-to-kms': 'cluster' } as const;
@@ -50,22 +48,13 @@ const kmsFixtureAt = (dir: string, route: KmsRoute): KmsFixture => ({
   home: join(dir, 'home'),
   state: (role) => join(dir, role),
   copy: () => {
-    const copy = newFolder();
+    const copy = folderOfTest();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
     return kmsFixtureAt(copy, route);
   },
   remove: () => rmSync(dir, { recursive: true, force: true }),
 });
-
-/** In memory where that can be: a test is about what was written when, and makes hundreds of copies of it. */
-const PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
-
-function newFolder(): string {
-  const folder = mkdtempSync(join(PARENT, 'keyferry-kms-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 export interface KmsFixtureKeys {
   readonly aes: number;
@@ -75,7 +64,7 @@ export interface KmsFixtureKeys {
 
 /** Only inside of a test. */
 export async function newKmsFixture(route: KmsRoute, { aes, pairs = [] }: KmsFixtureKeys): Promise<KmsFixture> {
-  const fixture = kmsFixtureAt(newFolder(), route);
+  const fixture = kmsFixtureAt(folderOfTest(), route);
   mkdirSync(fixture.home, { mode: 0o700 });
   const source = await openSource(fixture);
   const { device } = source;

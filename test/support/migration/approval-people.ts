@@ -1,10 +1,10 @@
 /** Creates approvers for tests. The openssl program makes their key pairs and signatures, as real approvers would. */
 import { execFileSync } from 'node:child_process';
 import { createPublicKey } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ApproverKey, approverKey } from '../../../src/keys/signing-key.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 const openssl = (args: readonly string[], input?: string): Buffer =>
   execFileSync('openssl', args, { stdio: ['pipe', 'pipe', 'ignore'], ...(input === undefined ? {} : { input }) });
@@ -34,7 +34,7 @@ export interface People {
 }
 
 export function people(): People {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-approvers-'));
+  const dir = temporaryFolder();
   const known = new Map<string, Person>();
   return {
     dir,

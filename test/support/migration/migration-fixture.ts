@@ -2,14 +2,14 @@
  * A folder with a migration, and the people around it: approvers, a certificate authority, and the owner of the data.
  */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, onTestFinished } from 'vitest';
+import { afterAll, expect } from 'vitest';
 import type { MigrationDocument } from '../../../src/report/documents.ts';
 import type { CliResult } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
 import { workbookOf } from '../files/workbooks.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { signFile } from './sign-file.ts';
 
@@ -23,12 +23,11 @@ export const trusting = (...keys: readonly string[]): string =>
   `trust: [{ keys: ${JSON.stringify(keys)}, statement: "the verifiers have the new key, says Anna" }]`;
 
 export class MigrationFixture {
-  readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-migration-'));
+  readonly dir = folderOfTest();
   readonly #env: Readonly<Record<string, string>>;
 
   /** `devices` are the entries `source` and `target` of the devices file. */
   constructor(devices = simulated('source', 'pkcs11') + simulated('target', 'pkcs11'), env = {}) {
-    onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
     this.#env = env;
     for (const name of APPROVERS) {
       const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });

@@ -2,11 +2,11 @@
  * Prepares a migration between two simulated devices for the real command line: a devices file, a playbook and keys to
  * move.
  */
-import { cpSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPOSITORY } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export interface SimulatedKey {
   readonly label: string;
@@ -37,7 +37,7 @@ export interface SimulatedMigration {
 }
 
 export async function simulatedMigration(options: SimulatedOptions): Promise<SimulatedMigration> {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-simulated-'));
+  const dir = temporaryFolder();
   const devices: SimulatedMigration['devices'] = ({ classic = '', cluster = '' }) => {
     const text = [
       'devices:',

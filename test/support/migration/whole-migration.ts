@@ -3,13 +3,13 @@
  * keys are retired. The commands are those that `keyferry overview` suggests. After every step, all screens and pages
  * must say the same, and none may promise too much.
  */
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { lastJson } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
 import { atDay } from '../playbooks/playbook-fixture.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 import { people } from './approval-people.ts';
 
 interface Seen {
@@ -30,7 +30,7 @@ export interface Job {
 const signed = (command: string | null): string | null => command?.replace('says NAME', 'says Anna') ?? null;
 
 export class WholeMigration {
-  readonly dir = mkdtempSync(join(tmpdir(), 'keyferry-whole-'));
+  readonly dir = temporaryFolder();
   readonly #job: Job;
   readonly #people = people();
   /**

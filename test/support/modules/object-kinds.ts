@@ -4,9 +4,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 import { CK, CLASS, type Handle, KEY, MECHANISM, type PlainModule, type Template } from './plain-module.ts';
 
 export interface SecretKind {
@@ -56,7 +56,7 @@ export function aPair(
 }
 
 function selfSigned(key: KeyObject, name: string): Buffer {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-certificate-'));
+  const dir = temporaryFolder();
   try {
     const file = join(dir, 'key.pem');
     writeFileSync(file, key.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
@@ -220,7 +220,7 @@ const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).dig
 
 /** Signs on the token, and returns what `openssl` says about the signature. */
 function signs(module: PlainModule, session: Handle, key: Handle, { publicKey }: PairKind): string {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-signature-'));
+  const dir = temporaryFolder();
   try {
     const data = randomBytes(32);
     const isRsa = publicKey.asymmetricKeyType === 'rsa';

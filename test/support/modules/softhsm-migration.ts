@@ -2,10 +2,10 @@
  * Prepares a migration between two SoftHSM tokens for the real command line: a folder with a devices file, a playbook
  * and the environment.
  */
-import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPOSITORY } from '../cli/built-cli.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from './softhsm.ts';
 import { TokenOracle } from './token-oracle.ts';
 
@@ -22,7 +22,7 @@ export interface SoftHsmMigration {
 }
 
 export function softHsmMigration(): SoftHsmMigration {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-migration-'));
+  const dir = temporaryFolder();
   const tokens = join(dir, 'softhsm');
   const source = makeSoftHsmToken({ dir: tokens, label: 'old-hsm', pin: SOURCE_PIN });
   makeSoftHsmToken({ dir: tokens, label: 'new-hsm', pin: TARGET_PIN });

@@ -6,9 +6,9 @@
  * child process gets the variable in its `env`.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export const SOFTHSM_MODULE = '/usr/lib/softhsm/libsofthsm2.so';
 
@@ -39,7 +39,7 @@ export function makeSoftHsmToken(options: SoftHsmOptions = {}): SoftHsmToken {
   if (!existsSync(SOFTHSM_MODULE))
     throw new Error(`SoftHSM is not installed: ${SOFTHSM_MODULE} is missing (apt-get install softhsm2)`);
   const { label = 'classic', pin = '1234', soPin = '12345678' } = options;
-  const dir = options.dir ?? mkdtempSync(join(tmpdir(), 'keyferry-softhsm-'));
+  const dir = options.dir ?? temporaryFolder();
   const tokens = join(dir, 'tokens');
   mkdirSync(tokens, { recursive: true, mode: 0o700 });
   const conf = join(dir, 'softhsm2.conf');

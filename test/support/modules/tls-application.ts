@@ -5,11 +5,11 @@
 import { spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { connect } from 'node:tls';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 /** The part of the application's configuration that changes when its keys move to another device. */
 export interface KeyPlace {
@@ -41,7 +41,7 @@ export async function visitServer(
   place: KeyPlace,
   { label, id, certificate, trusted }: ServerIdentity,
 ): Promise<Buffer> {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-application-'));
+  const dir = temporaryFolder();
   const pem = new X509Certificate(certificate).toString();
   writeFileSync(join(dir, 'server.pem'), pem);
   writeFileSync(join(dir, 'openssl.cnf'), configuration(place), { mode: 0o600 });

@@ -1,8 +1,5 @@
 /** Opens PKCS#11 devices for tests, either with the adapters, or with a simulated module that a test can change. */
 
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { LUNA_CLASSIC_PROFILE } from '../../../src/adapters/luna-classic/profile.ts';
 import type { Pkcs11Device } from '../../../src/adapters/pkcs11/device.ts';
@@ -17,10 +14,11 @@ import type { FaultPlan } from '../../../src/simulators/pkcs11/faults.ts';
 import { GENERIC_PERSONALITY, type Personality } from '../../../src/simulators/pkcs11/personality.ts';
 import { createSimulatedModule } from '../../../src/simulators/pkcs11/simulated-module.ts';
 import { openDevice } from '../engine/adapters.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export const SALT = new Uint8Array(16).fill(7);
 
-export const temporaryHome = (): string => mkdtempSync(join(tmpdir(), 'keyferry-home-'));
+export const temporaryHome = (): string => temporaryFolder();
 
 export const openContext = (pin = '1234', sessions = 4): OpenContext => ({
   secret: async () => new Secret(pin),

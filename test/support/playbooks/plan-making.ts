@@ -1,11 +1,7 @@
-/** Makes plans with a source and a target of fake keys. Each test gets its own folder. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { type MakePlanOptions, makePlan } from '../../../src/plan/make-plan.ts';
 import type { Plan, PlanItem } from '../../../src/plan-model/model.ts';
 import { type FakeDevice, type FakeDeviceOptions, fakeDevice } from '../engine/fake-device.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { aPlaybook } from './plan-playbook.ts';
 
 export const SALT = new Uint8Array(16).fill(7);
@@ -26,8 +22,7 @@ export interface MadePlan {
 }
 
 export function aFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-plan-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = folderOfTest();
   return folder;
 }
 

@@ -3,20 +3,9 @@
  * everything that the runs need.
  */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import {
-  chmodSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, vi } from 'vitest';
 import { CKA } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { type CliResult, REPOSITORY } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
@@ -24,6 +13,7 @@ import { OfficerAtTerminal } from '../cloudhsm/quorum-officers.ts';
 import { EncryptedFiles } from '../files/encrypted-files.ts';
 import { CertificateAuthority } from '../migration/certificate-authority.ts';
 import { signFile } from '../migration/sign-file.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 import { objectsIn } from '../secrets/canary-device-state.ts';
 import { errorOf } from '../secrets/canary-refusals.ts';
 
@@ -32,14 +22,11 @@ const files = readdirSync(PLAYBOOKS).filter((name) => name.endsWith('.yaml'));
 export const playbooks = files.filter((name) => !name.startsWith('devices.'));
 export const devicesFiles = files.filter((name) => name.startsWith('devices.'));
 
-/** In memory if possible, because some tests make hundreds of copies. */
-const PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
-
 /**
  * A copy of playbooks/ to run in, so that the simulators' state is not made in the repository. Only inside of a test.
  */
 export class PlaybookFixture {
-  readonly dir = mkdtempSync(join(PARENT, 'keyferry-playbooks-'));
+  readonly dir = folderOfTest();
   devices = 'devices.yaml';
   readonly #officer = new OfficerAtTerminal(join(this.dir, 'simulated/users-cluster'), {
     login: 'simulated-password',
@@ -47,7 +34,6 @@ export class PlaybookFixture {
   });
 
   constructor() {
-    onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
     cpSync(PLAYBOOKS, this.dir, { recursive: true });
     // A checkout under umask 002 is the group's to write, which keyferry refuses in a devices file.
     for (const name of devicesFiles) chmodSync(join(this.dir, name), 0o644);

@@ -2,14 +2,13 @@
  * Creates an operator's folder with simulated clusters and the packaged playbooks. Keys are read from the simulators'
  * state files, without the adapters and the engine.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { type CliResult, REPOSITORY } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
 import { fixtureAt, keysOn, type SeenKey } from '../engine/engine-fixture.ts';
 import type { SimulatedKey } from '../migration/simulated-migration.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 export interface PlaintextFixture {
   readonly dir: string;
@@ -26,8 +25,7 @@ export const shipped = (playbook: string): string => join(REPOSITORY, 'playbooks
 
 /** Only inside of a test. `devices`: name → more settings, as YAML flow pairs. */
 export function plaintextFixture(devices: Readonly<Record<string, string>>): PlaintextFixture {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-plaintext-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const lines = Object.entries(devices).map(
     ([name, more]) => `  ${name}: { adapter: cloudhsm, driver: simulated, state: state/${name}${more} }`,
   );

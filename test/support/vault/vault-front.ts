@@ -1,17 +1,17 @@
 /** Serves the simulated transit engine on loopback, behind a function that plays a standby, a quota or an agent. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { type AddressInfo, connect, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import type { Reply, Request } from '../../../src/adapters/vault/api.ts';
 import { TransitEngine } from '../../../src/simulators/vault/transit-engine.ts';
 import { runCli, type Said } from '../cli/cli-in-process.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 export type Answer = Reply & { readonly headers?: Readonly<Record<string, string>> };
 export type Front = (request: Request, respond: () => Reply) => Answer;
@@ -25,7 +25,7 @@ async function portOf(server: Server): Promise<number> {
 
 /** A folder that is also the home directory, and an engine with the key `payments`. Both end with the test. */
 export class FrontFixture {
-  readonly dir = mkdtempSync(join(tmpdir(), 'kf-front-'));
+  readonly dir = folderOfTest();
   readonly engine = new TransitEngine(null);
   /** The calls that have reached any server of this fixture. */
   readonly calls: Request[] = [];
@@ -33,7 +33,6 @@ export class FrontFixture {
 
   constructor() {
     this.engine.create('payments', {});
-    onTestFinished(() => rmSync(this.dir, { recursive: true, force: true }));
   }
 
   write(name: string, content: string, mode = 0o600): void {

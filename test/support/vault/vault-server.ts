@@ -2,15 +2,15 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import { request } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { printedVaultPolicy } from '../repository/printed-policies.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 /** Systems take the ports of outgoing connections from 32768 on. */
 const PORTS = [20_000, 32_000] as const;
@@ -36,7 +36,7 @@ export type Data = any;
 
 export class VaultServer {
   readonly root = `root-${randomUUID()}`;
-  readonly #dir = mkdtempSync(join(tmpdir(), 'keyferry-vault-'));
+  readonly #dir = temporaryFolder();
   readonly caFile = join(this.#dir, 'vault-ca.pem');
   address = '';
   unsealKey = '';

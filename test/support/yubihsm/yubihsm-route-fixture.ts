@@ -6,10 +6,8 @@
 
 import { execFileSync } from 'node:child_process';
 import { createHash, createPublicKey } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { files } from '../../../src/adapters/files/adapter.ts';
 import { ALGORITHM, isRsa } from '../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
@@ -23,6 +21,7 @@ import { ADAPTERS, openDevice } from '../engine/adapters.ts';
 import { type Fixture, type OpenedDevices, openContext, openedDevices } from '../engine/engine-fixture.ts';
 import { planOf, type RunOptions, resume, runPlan } from '../engine/engine-harness.ts';
 import { openAccount } from '../kms/kms-route-fixture.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 export type YubiRole = 'token' | 'spare';
 
@@ -33,21 +32,12 @@ export interface YubiFixture extends Fixture {
   remove(): void;
 }
 
-/** In memory where that can be: a test makes hundreds of copies of it. */
-const PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
-
-function newFolder(): string {
-  const folder = mkdtempSync(join(PARENT, 'keyferry-yubihsm-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
-
 const fixtureAt = (dir: string): YubiFixture => ({
   dir,
   home: join(dir, 'home'),
   state: (role) => join(dir, role),
   copy: () => {
-    const copy = newFolder();
+    const copy = folderOfTest();
     // By another process: closing a file here would drop the locks that SQLite holds on it in this one.
     execFileSync('cp', ['-r', `${dir}/.`, copy]);
     return fixtureAt(copy);
@@ -57,7 +47,7 @@ const fixtureAt = (dir: string): YubiFixture => ({
 
 /** Only inside of a test. `prepare` gets the device token. */
 export async function newYubiFixture(prepare: (token: KeyDevice) => Promise<void>): Promise<YubiFixture> {
-  const fixture = fixtureAt(newFolder());
+  const fixture = fixtureAt(folderOfTest());
   mkdirSync(fixture.home, { mode: 0o700 });
   const { device } = await openYubiHsm(fixture, 'token');
   await prepare(device);

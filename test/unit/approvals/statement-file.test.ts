@@ -1,8 +1,8 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { statementSha256, statementText, writeStatement } from '../../../src/approvals/statement.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const FACTS = {
   run: 'r1',
@@ -13,7 +13,7 @@ const FACTS = {
 
 let dir = '';
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-statement-'));
+  dir = temporaryFolder();
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 

@@ -1,10 +1,10 @@
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { isPlanFile } from '../../../src/plan/saved/plan-file.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'keyferry-plan-or-'));
+const folder = temporaryFolder();
 function aFile(text: string): string {
   const path = join(folder, 'file.yaml');
   writeFileSync(path, text);

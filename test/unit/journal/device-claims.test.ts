@@ -1,11 +1,9 @@
-/** Tests which devices two runs take for the same one, and which claims a run compares with its keys. */
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
 import { claimDevices, type DeviceClaims } from '../../../src/journal/device-claims.ts';
 import { claim } from '../../../src/storage/claims.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 type Trust = BoundDevice['description']['trust'];
 
@@ -17,7 +15,7 @@ const deviceOn = (host: string, trust: Trust) =>
   }) as unknown as BoundDevice;
 
 async function canBothRun(trust: Trust, ...hosts: readonly string[]): Promise<boolean> {
-  const home = join(mkdtempSync(join(tmpdir(), 'keyferry-claims-')), 'home');
+  const home = join(temporaryFolder(), 'home');
   const claims = hosts.map((host, run) => async () => {
     const options = { home, run: `run-${run}`, notice: async () => undefined, shared: null };
     return await claimDevices(options, [{ device: deviceOn(host, trust), isExclusive: true }]);
@@ -44,7 +42,7 @@ test('an HSM is the same device from every host', async () => {
 });
 
 test('a run does not compare each of its keys with each claim on other devices', async () => {
-  const home = join(mkdtempSync(join(tmpdir(), 'keyferry-claims-')), 'home');
+  const home = join(temporaryFolder(), 'home');
   const held: DeviceClaims[] = [];
   onTestFinished(() => {
     for (const each of held) each.release();
@@ -65,8 +63,8 @@ test('a run does not compare each of its keys with each claim on other devices',
 });
 
 test('a run compares its keys with a claim of an older version, which does not list its devices', async () => {
-  const home = join(mkdtempSync(join(tmpdir(), 'keyferry-claims-')), 'home');
-  const shared = { path: mkdtempSync(join(tmpdir(), 'keyferry-claims-')), isShared: true };
+  const home = join(temporaryFolder(), 'home');
+  const shared = { path: temporaryFolder(), isShared: true };
   const texts = () => ['object ["S1"] payments'];
   const older = await claim(shared, { run: 'older', own: 'run older', texts, findConflict: async () => null });
   const device = deviceOn('one', 'hardware');

@@ -1,12 +1,11 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { measureBuild } from '../../../src/migration/evidence/build.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 test('a build has the commit of its release only while its code is that of the release', async () => {
-  const root = mkdtempSync(join(tmpdir(), 'keyferry-build-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
+  const root = folderOfTest();
   const write = (name: string, text: string) => writeFileSync(join(root, name), text);
   for (const folder of ['dist', 'playbooks']) mkdirSync(join(root, folder));
   write('package.json', '{"version":"1.2.3"}');

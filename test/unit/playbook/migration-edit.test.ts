@@ -1,15 +1,14 @@
 /** A block that people paste into migration.yaml fits the file as it is. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { type Addition, editOf } from '../../../src/playbook/migration-edit.ts';
 import { readMigration } from '../../../src/playbook/migration-file.ts';
 import { pasted } from '../../support/cli/pasted-block.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'keyferry-edit-'));
+const folder = folderOfFile();
 const file = join(folder, 'migration.yaml');
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const HEAD = 'keyferry: 1\nmigration: leave\nfrom: old\nto: new\n';
 const OLD_TRUST = { keys: ['web'], statement: 'it is unused, says Anna' };

@@ -1,15 +1,15 @@
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
 import { loadAdapters } from '../../../src/session/project/registry.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const adapters = await loadAdapters();
 
 function load(settings: string) {
-  const path = join(mkdtempSync(join(tmpdir(), 'keyferry-host-')), 'devices.yaml');
+  const path = join(temporaryFolder(), 'devices.yaml');
   const device = `{ adapter: cloudhsm, driver: simulated, state: ~/cluster, ${settings} }`;
   writeFileSync(path, `devices:\n  cluster: ${device}\n`, { mode: 0o600 });
   return loadDevicesFile({ path, adapters }).devices.cluster;

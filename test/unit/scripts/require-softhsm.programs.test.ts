@@ -1,6 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
@@ -11,6 +10,7 @@ import {
   MODULE_PLACES,
 } from '../../../scripts/softhsm-places.mjs';
 import { describeProgram, PROGRAMS } from '../../../scripts/test-programs.mjs';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const SCRIPT = join(import.meta.dirname, '../../../scripts/require-softhsm.mjs');
 const INSTALLER = join(import.meta.dirname, '../../../scripts/install-package.sh');
@@ -90,7 +90,7 @@ describe('a program that is missing', () => {
 describe('the installation of a package', () => {
   let dir = '';
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), 'keyferry-installer-'));
+    dir = temporaryFolder();
   });
   afterEach(() => rmSync(dir, { recursive: true, force: true }));
 

@@ -1,5 +1,4 @@
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type CommonOptions, createShell } from '../../../src/cli/shell.ts';
@@ -11,11 +10,11 @@ import { deviceOpener, openDevices } from '../../../src/session/devices/open-dev
 import { keyferry } from '../../support/cli/cli-in-process.ts';
 import { aTerminal } from '../../support/cli/terminal-input.ts';
 import { fakeDevice } from '../../support/engine/fake-device.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 describe('programs that a devices file names', () => {
   const folder = () => {
-    const dir = mkdtempSync(join(tmpdir(), 'keyferry-open-'));
-    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const dir = folderOfTest();
     const write = (name: string, text: string): string => {
       writeFileSync(join(dir, name), text, { mode: 0o700 });
       return join(dir, name);
@@ -125,8 +124,7 @@ describe('openDevices', () => {
 });
 
 test('an interruption does not wait for a device that hangs while it opens', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'keyferry-hang-'));
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
+  const home = folderOfTest();
   const { shell } = aBench();
   const open = await deviceOpener(shell, { options: { home, retryPin: false } as CommonOptions, sessions: 2 });
   const values = { faults: [{ call: 'C_Login', kind: 'hang', ms: 3_600_000 }] };
@@ -142,8 +140,7 @@ describe('PIN prompts', () => {
    * Starts to open two devices. The playbook names the cluster first, but the devices file names the partition first.
    */
   async function asking() {
-    const home = mkdtempSync(join(tmpdir(), 'keyferry-pins-'));
-    onTestFinished(() => rmSync(home, { recursive: true, force: true }));
+    const home = folderOfTest();
     const terminal = aTerminal();
     const shell = createShell(
       terminal.io,

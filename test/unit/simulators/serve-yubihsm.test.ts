@@ -2,16 +2,16 @@
  * Tests `simulator serve yubihsm`: its arguments, its output, and that it releases the port and the state folder at the
  * end.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SERVED_SIMULATORS, type Served } from '../../../src/simulators/served.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-serve-'));
+  folder = temporaryFolder();
 });
 
 afterEach(() => rmSync(folder, { recursive: true }));

@@ -1,17 +1,17 @@
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { TwinCertificates } from '../../../src/simulators/twin-certificates.ts';
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const spkiOf = ({ publicKey }: X509Certificate): Uint8Array => publicKey.export({ format: 'der', type: 'spki' });
 
 test('a certificate gets the random key and keeps everything else, and its new issuers have signed it', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-twin-certificates-'));
+  const dir = temporaryFolder();
   try {
     const authority = new CertificateAuthority(join(dir, 'ca'));
     const request = join(dir, 'shop.csr');

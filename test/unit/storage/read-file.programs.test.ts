@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { isPlanFile, readPlanFile } from '../../../src/plan/saved/plan-file.ts';
@@ -10,11 +9,12 @@ import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
 import { resolveSecret } from '../../../src/playbook/resolve-secret.ts';
 import { pemFrom, readRegularFile } from '../../../src/storage/read-file.ts';
 import { act } from '../../support/files/file-actions.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let folder: string;
 let pipe: string;
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-files-'));
+  folder = temporaryFolder();
   pipe = join(folder, 'pipe');
   execFileSync('mkfifo', ['-m', '600', pipe]);
 });

@@ -1,9 +1,8 @@
 /** Compiles the misbehaving PKCS#11 modules for tests, once per test process, into a temporary folder. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../runner/temporary-folder.ts';
 
 const compiled = new Map<string, string>();
 
@@ -11,7 +10,7 @@ const compiled = new Map<string, string>();
 export function badModule(source: 'bad-module' | 'no-function-list'): string {
   const known = compiled.get(source);
   if (known !== undefined) return known;
-  const library = join(mkdtempSync(join(tmpdir(), 'keyferry-bad-module-')), `${source}.so`);
+  const library = join(temporaryFolder(), `${source}.so`);
   const file = fileURLToPath(new URL(`./${source}.c`, import.meta.url));
   try {
     execFileSync('cc', ['-shared', '-fPIC', '-w', '-std=gnu17', '-o', library, file], { stdio: 'pipe' });

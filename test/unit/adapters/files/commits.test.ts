@@ -3,15 +3,15 @@
  * the results before, and the new key can be lost.
  */
 import { createHash } from 'node:crypto';
-import { linkSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { linkSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { fileStampOf } from '../../../../src/adapters/files/reencrypted-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/adapters/files/result-proof.ts';
 import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { fakeDevice, fakeRecord } from '../../../support/engine/fake-device.ts';
 import { filesDevice } from '../../../support/files/file-actions.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const OLD = 'old content';
 const NEW = 'new content!';
@@ -20,8 +20,7 @@ const SALT = new Uint8Array(16);
 
 /** A folder with a file and its result, and the device that works on them. */
 async function aResult() {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-files-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   const path = join(dir, 'a');
   writeFileSync(path, OLD);
   writeFileSync(`${path}.reencrypted`, NEW);

@@ -1,15 +1,14 @@
 /** Tests the lock that keeps two runs from working on the same file. */
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { withFileLock, withoutFileLock } from '../../../../src/adapters/files/file-lock.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const RUNNING = { requireRunning: () => undefined };
 
 function aFile(): { readonly dir: string; readonly path: string } {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-lock-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   return { dir, path: join(dir, 'a') };
 }
 

@@ -3,33 +3,16 @@
  * device still has the imported key.
  */
 import { randomBytes } from 'node:crypto';
-import {
-  existsSync,
-  linkSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, linkSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import type { BoundDevice, KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
-
 import { act } from '../../../support/files/file-actions.ts';
 import { openSimulated, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
-
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-key-files-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 type Arguments = Record<string, unknown>;
 const writePlaintext = async (args: Arguments) => (await act('write-plaintext', args)).path;
@@ -50,7 +33,7 @@ interface Imported {
 
 /** A key file whose key is on a device. */
 async function imported(): Promise<Imported> {
-  const folder = newFolder();
+  const folder = folderOfTest();
   const path = join(folder, 'one.key');
   const bytes = randomBytes(32);
   writeFileSync(path, bytes, { mode: 0o600 });
@@ -66,7 +49,7 @@ async function imported(): Promise<Imported> {
 
 describe('file.write-plaintext', () => {
   it('writes the whole key, for the owner only, and leaves no other file', async () => {
-    const folder = newFolder();
+    const folder = folderOfTest();
     const path = join(folder, 'out.key');
     const bytes = randomBytes(32);
     expect(await writePlaintext({ path, data: clear(bytes) })).toBe(path);
@@ -76,7 +59,7 @@ describe('file.write-plaintext', () => {
   });
 
   it('never replaces a file, but accepts a complete file that a crash has left', async () => {
-    const folder = newFolder();
+    const folder = folderOfTest();
     const path = join(folder, 'out.key');
     const bytes = randomBytes(32);
     writeFileSync(path, bytes);
@@ -90,7 +73,7 @@ describe('file.write-plaintext', () => {
   });
 
   it('deletes a half-written file or a second name that a crash has left', async () => {
-    const folder = newFolder();
+    const folder = folderOfTest();
     const path = join(folder, 'out.key');
     const bytes = randomBytes(32);
     writeFileSync(`${path}.keyferry-part`, bytes.subarray(0, 11));
@@ -103,7 +86,7 @@ describe('file.write-plaintext', () => {
   });
 
   it('leaves nothing if it cannot write, and accepts only a key in plaintext', async () => {
-    const folder = newFolder();
+    const folder = folderOfTest();
     const data = clear();
     await expect(writePlaintext({ path: join(folder, 'no', 'out.key'), data })).rejects.toMatchObject({
       code: 'file-unreadable',
@@ -116,7 +99,7 @@ describe('file.write-plaintext', () => {
   });
 
   it('is the only step that writes a key in plaintext', async () => {
-    const folder = newFolder();
+    const folder = folderOfTest();
     await expect(writeArtifact({ path: join(folder, 'out'), data: clear() })).rejects.toMatchObject({
       code: 'argument-invalid',
       hint: 'Use file.write-plaintext for a key in plaintext.',

@@ -2,10 +2,9 @@
  * What the driver aws does about a network and a clock that are not as they should be. The simulated service answers on
  * a loopback port.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -13,6 +12,7 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { type KmsService, openKmsService } from '../../../../src/simulators/kms/kms-service.ts';
 import { openDevice } from '../../../support/engine/adapters.ts';
 import { createdKey, kmsContext, kmsSettings, sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const cleanUps: (() => unknown)[] = [];
 beforeEach(() => {
@@ -93,7 +93,7 @@ it('a clock that differs by a minute does not matter', async () => {
 });
 
 it('a profile with mfa_serial gets the advice to export its credentials', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-aws-'));
+  const dir = temporaryFolder();
   cleanUps.push(() => rmSync(dir, { recursive: true }));
   const profiles = [
     '[profile person]\naws_access_key_id = DUMMY\naws_secret_access_key = dummy',

@@ -3,14 +3,13 @@
  * calls the Region of the primary key.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { create, createdKey, importInto, openKms, sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 import { aKmsService } from '../../../support/kms/kms-service-client.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const IRELAND = 'eu-west-1';
 const FRANKFURT = 'eu-central-1';
@@ -20,7 +19,7 @@ let state = '';
 const devices: KeyDevice[] = [];
 
 beforeEach(() => {
-  state = mkdtempSync(join(tmpdir(), 'keyferry-replicas-'));
+  state = temporaryFolder();
 });
 afterEach(async () => {
   for (const device of devices.splice(0)) await device.close();

@@ -3,9 +3,7 @@
  * folder.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { ActionResult, KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
@@ -22,6 +20,7 @@ import {
   wrapLikeSource,
 } from '../../../support/kms/kms-device-fixtures.ts';
 import { type Answer, aKmsService } from '../../../support/kms/kms-service-client.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const REGIONS = ['eu-west-1', 'eu-central-1', 'eu-north-1'] as const;
 const [IRELAND, FRANKFURT, STOCKHOLM] = REGIONS;
@@ -41,7 +40,7 @@ async function open(region: string, ...faults: readonly object[]): Promise<KeyDe
 }
 
 beforeEach(async () => {
-  state = mkdtempSync(join(tmpdir(), 'keyferry-related-'));
+  state = temporaryFolder();
   device = await open(IRELAND);
   key = await createdKey(device, { 'multi-region': true });
   await importInto(device, key, FIRST);

@@ -1,8 +1,5 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
@@ -18,6 +15,7 @@ import {
   refusal,
   sourceKey,
 } from '../../../support/kms/kms-device-fixtures.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const AES = randomBytes(32);
 
@@ -129,8 +127,7 @@ describe('a service that may not compare material', () => {
   });
 
   it('proves it for a key that refused other material in an earlier process', async () => {
-    const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-kms-control-'));
-    onTestFinished(() => rmSync(stateDir, { recursive: true, force: true }));
+    const stateDir = folderOfTest();
     const first = await openStubbedKms({ service: { stateDir } });
     const key = await imported(first.device);
     const refusal = await controlOf(first.device, key);

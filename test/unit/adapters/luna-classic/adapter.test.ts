@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
@@ -11,8 +10,9 @@ import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personali
 import { openDevice } from '../../../support/engine/adapters.ts';
 import { listKeys, makeKey, openContext, openSimulated, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
-const stateDir = (): string => join(mkdtempSync(join(tmpdir(), 'keyferry-luna-')), 'state');
+const stateDir = (): string => join(temporaryFolder(), 'state');
 
 describe('luna-classic', () => {
   it('keeps keys and serial number in its state folder', async () => {

@@ -1,7 +1,6 @@
 /** A folder with many keys must neither fill the memory nor block the event loop. */
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { newList, sha256Of } from '../../../../src/adapters/parcel/contents.ts';
@@ -9,6 +8,7 @@ import { type PackedKey, writeKeyFile } from '../../../../src/adapters/parcel/ke
 import { Parcel } from '../../../../src/adapters/parcel/parcel.ts';
 import { labelHex } from '../../../../src/keys/key-record.ts';
 import { spkiSha256 } from '../../../../src/keys/public-key.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const KEYS = 450;
 const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -32,7 +32,7 @@ const aKey = (name: string): PackedKey => ({
 });
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-folder-'));
+  folder = temporaryFolder();
   writeFileSync(join(folder, 'to.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
   parcel = new Parcel({ name: 'parcel', folder, signers: [], signingKey: null, home: join(folder, 'home') });
   const files = new Map<string, string>();

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { constants, createCipheriv, createHash, generateKeyPairSync, publicEncrypt, randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type PackedKey, writeKeyFile } from '../../../../src/adapters/parcel/key-file.ts';
 import { openingCommands } from '../../../../src/adapters/parcel/opening-commands.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const custodian = generateKeyPairSync('rsa', { modulusLength: 2048 });
 
@@ -40,7 +40,7 @@ const packed = (mechanism: PackedKey['mechanism'], wrapped: Uint8Array): PackedK
 describe('the commands for a custodian', () => {
   let folder = '';
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'keyferry-opening-'));
+    folder = temporaryFolder();
     writeFileSync(join(folder, 'PRIVATE_KEY.pem'), custodian.privateKey.export({ type: 'pkcs8', format: 'pem' }));
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));

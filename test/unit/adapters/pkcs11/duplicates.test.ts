@@ -1,6 +1,3 @@
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Pkcs11Device } from '../../../../src/adapters/pkcs11/device.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
@@ -13,6 +10,7 @@ import {
   unwrapCall,
   wrapCall,
 } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const stubbed = async (options?: StubOptions): Promise<Pkcs11Device> => (await openStubbed(options)).device;
 
@@ -132,7 +130,7 @@ describe('an id that another key already has', () => {
 
 describe('a process that has written', () => {
   it('knows whether its searches have shown other keys than it expected', async () => {
-    const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-counts-'));
+    const stateDir = temporaryFolder();
     const writer = await stubbed({ stateDir });
     await writer.repeatedKeys(SALT);
     await makeKey(writer, { label: 'own' });

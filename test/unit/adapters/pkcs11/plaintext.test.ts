@@ -3,10 +3,9 @@
  * an answer is reconciled.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
-import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
@@ -15,9 +14,9 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { ClearKey } from '../../../../src/keys/clear-key.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { listKeys, makeKey, openSimulated, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'keyferry-clear-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = folderOfFile();
 
 let files = 0;
 function keyFile(bytes: Uint8Array | string, mode = 0o600): string {

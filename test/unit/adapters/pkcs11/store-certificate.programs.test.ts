@@ -5,22 +5,21 @@
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import { CertificateAuthority } from '../../../support/migration/certificate-authority.ts';
 import { openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-store-'));
+const dir = folderOfFile();
 let authority: CertificateAuthority;
 beforeAll(() => {
   authority = new CertificateAuthority(join(dir, 'authority'));
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 /** Labels of the certificates that the device has created. */
 const created: string[] = [];

@@ -1,9 +1,8 @@
 /** Tests successors of key pairs, their CSRs, and what devices and people can get wrong with them. */
 import { createPublicKey } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { LoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
 import { CKM, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
@@ -14,9 +13,9 @@ import { Secret } from '../../../../src/keys/secret.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-requests-'));
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
+const dir = folderOfFile();
 
 type Old = Partial<Pick<KeyRecord, 'type' | 'bits' | 'curve' | 'id' | 'attributes'>> & { readonly serial?: string };
 

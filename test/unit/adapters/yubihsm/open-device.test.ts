@@ -1,7 +1,5 @@
 import { createECDH } from 'node:crypto';
-import { mkdtempSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { openYubiHsmDevice } from '../../../../src/adapters/yubihsm/open-device.ts';
@@ -15,6 +13,7 @@ import { serveConnector } from '../../../../src/simulators/yubihsm/connector-ser
 import { openSimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { openDevice } from '../../../support/engine/adapters.ts';
 import { listKeys, openContext } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 import {
   make,
   openYubiHsm,
@@ -170,7 +169,7 @@ describe('logging in', () => {
 
 describe('the simulated driver', () => {
   it('keeps its objects and its serial number in its folder', async () => {
-    const state = join(mkdtempSync(join(tmpdir(), 'keyferry-yubihsm-')), 'state');
+    const state = join(temporaryFolder(), 'state');
     const first = await openYubiHsm({ state });
     await make(first, { id: '0100', label: 'kept' });
     const { serial } = await first.describe();

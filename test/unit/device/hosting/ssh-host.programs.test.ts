@@ -1,12 +1,13 @@
 /** Tests the engine's side of a connection. A program stands for ssh and for the keyferry on the other host. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir, uptime } from 'node:os';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SshHost } from '../../../../src/device/hosting/ssh-host.ts';
 import { Secret } from '../../../../src/keys/secret.ts';
 import { REPOSITORY } from '../../../support/cli/built-cli.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 /** That host started so many seconds before this one. */
 const OLDER_S = 5_000;
@@ -30,7 +31,7 @@ const IS_SILENT = 'setInterval(() => undefined, 1000);\n';
 
 let dir: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-ssh-'));
+  dir = temporaryFolder();
 });
 
 function start(program: string): Promise<SshHost> {

@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -12,13 +11,14 @@ import { hangingDevice } from '../../../../src/simulators/pkcs11/hanging-module.
 import { fakeDevice } from '../../../support/engine/fake-device.ts';
 import { PLAIN_PROFILE } from '../../../support/hosts/host-profile.ts';
 import { supportProgram } from '../../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 /** A device with an optional method that KeyDevice does not have yet. `host-fake-main.ts` has the same method. */
 const newerDevice = (): KeyDevice =>
   Object.assign(fakeDevice().bound.device, { later: async (text: string) => `later ${text}` });
 
 async function inHost(): Promise<KeyDevice> {
-  const home = mkdtempSync(join(tmpdir(), 'keyferry-later-'));
+  const home = temporaryFolder();
   const modulePath = join(home, 'log');
   writeFileSync(modulePath, '');
   const device = await openHostedDevice({

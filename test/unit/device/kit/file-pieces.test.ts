@@ -1,18 +1,17 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes, randomUUID } from 'node:crypto';
-import { mkdtempSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { EncryptsData } from '../../../../src/device/abilities.ts';
 import { cryptPiece, NO_BYTES, type PieceRequest } from '../../../../src/device/kit/file-pieces.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
 const [KEY, IV, CONTENT] = [randomBytes(32), randomBytes(16), randomBytes(90)];
 const cipher = createCipheriv('aes-256-cbc', KEY, IV);
 const FILE = Buffer.concat([IV, cipher.update(CONTENT), cipher.final()]);
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-pieces-'));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = folderOfFile();
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 

@@ -1,10 +1,7 @@
 /** Tests what a CSR copies from a certificate of `openssl`, and which answers of a CA count as different. */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { derElement, TAG } from '../../../../src/encoding/der.ts';
 import { certificateFields } from '../../../../src/formats/certificates/certificate-fields.ts';
 import { identityOf } from '../../../../src/formats/certificates/certificate-request.ts';
@@ -12,14 +9,14 @@ import { changesIn } from '../../../../src/formats/certificates/compare-certific
 import { leftOutExtensions } from '../../../../src/formats/certificates/extensions.ts';
 import { distinguishedName } from '../../../../src/formats/certificates/names.ts';
 import { namePart } from '../../../../src/formats/certificates/x509-parts.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-compare-'));
+const dir = folderOfFile();
 const openssl = (...args: readonly string[]): Buffer => execFileSync('openssl', args, { cwd: dir, stdio: 'pipe' });
 beforeAll(() => {
   for (const name of ['one', 'two', 'own'])
     openssl(...`req -x509 -newkey ed25519 -nodes -subj /CN=${name} -keyout ${name}.key -out ${name}.pem`.split(' '));
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 type Fields = Readonly<Record<string, string | null>>;
 

@@ -1,11 +1,11 @@
 /** Runs the upload scripts with programs that play the services. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type CloudServiceName, packageFor } from '../../../../src/formats/cloud-packages/cloud-package.ts';
 import { REPOSITORY } from '../../../support/cli/built-cli.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const DESTINATIONS = {
   'azure-managed-hsm': 'https://h.managedhsm.azure.net/keys/kek/0123',
@@ -24,8 +24,7 @@ interface Cloud {
 
 /** A package in a folder, and a service in the given state. The name of the file looks like an option. */
 function packed(service: Service, state: Partial<Cloud> = {}, name = 'pay') {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-upload-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = folderOfTest();
   mkdirSync(join(dir, 'bin'));
   const write = (file: string, text: string): void => writeFileSync(join(dir, file), text, { mode: 0o700 });
   const stub = join(REPOSITORY, 'test/support/files/cloud-programs.mjs');

@@ -1,18 +1,18 @@
 /** Replaces the wrapped data key in messages of `openssl cms`. Then `openssl` opens them with the new key. */
 import { execFileSync } from 'node:child_process';
 import { constants, createPrivateKey, privateDecrypt, publicEncrypt, randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import {
   cmsRecipients,
   isEnvelopedData,
   replaceEncryptedKey,
 } from '../../../../src/formats/encrypted-data/cms-recipient.ts';
 import { unwrapKw, wrapKw } from '../../../../src/keys/aes-key-wrap.ts';
+import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'keyferry-cms-'));
+const dir = folderOfFile();
 const at = (name: string): string => join(dir, name);
 const openssl = (...args: readonly string[]): Buffer =>
   execFileSync('openssl', args, { cwd: dir, stdio: ['ignore', 'pipe', 'pipe'], maxBuffer: 1 << 24 });
@@ -46,7 +46,6 @@ beforeAll(() => {
       `/CN=${name}`,
     );
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 describe('a data key under a secret key', () => {
   const oldKey = randomBytes(16);

@@ -1,11 +1,11 @@
 /** Files with an encrypted data key: a new key is written in the form of the old one. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { behindIv, readDataKeyFile } from '../../../../src/formats/encrypted-data/data-key-file.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const key = randomBytes(40);
 const other = randomBytes(40);
@@ -53,8 +53,7 @@ test('readDataKeyFile says why a file holds no data key', () => {
 });
 
 test.each(['PEM', 'SMIME'])('a CMS message as text is refused with a command that converts it: %s', (form) => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-cms-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = folderOfTest();
   const openssl = (line: string, input?: string) => execFileSync('sh', ['-c', `openssl ${line}`], { cwd: dir, input });
   const password = '-pwri_password example';
   openssl(`cms -encrypt -aes256 ${password} -outform ${form} -out message`, 'hello');

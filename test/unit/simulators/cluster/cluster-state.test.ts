@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, test } from 'vitest';
@@ -22,11 +21,10 @@ import {
 import { openDevice } from '../../../support/engine/adapters.ts';
 import { makeKey, openContext, openSimulated, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { supportProgram } from '../../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const firstUse = async (device: KeyDevice) =>
   await device.fingerprint({ key: await makeKey(device), salt: SALT, methods: ['encrypt-ecb'] });
-
-const folder = (): string => mkdtempSync(join(tmpdir(), 'keyferry-cluster-'));
 
 function start(stateDir: string, name: string, count: number): { child: ChildProcess; lines: string[] } {
   const child = spawn(process.execPath, [supportProgram('cloudhsm/cluster-child'), stateDir, name, String(count)], {
@@ -39,7 +37,7 @@ function start(stateDir: string, name: string, count: number): { child: ChildPro
 
 describe('the state of a cluster', () => {
   test('is the same after it was closed, in files that only the owner can read', async () => {
-    const stateDir = folder();
+    const stateDir = temporaryFolder();
     const first = await aCluster({ stateDir });
     const client = logIn(first);
     const handle = first.keyHandle(client.session, await makeAes(client));
@@ -69,7 +67,7 @@ describe('the state of a cluster', () => {
   });
 
   test('shows the changes of one process in the other immediately', async () => {
-    const stateDir = folder();
+    const stateDir = temporaryFolder();
     const [one, other] = [await aCluster({ stateDir }), await aCluster({ stateDir })];
     const client = logIn(one);
     const handle = one.keyHandle(client.session, await makeAes(client));
@@ -86,7 +84,7 @@ describe('the state of a cluster', () => {
   });
 
   test('keeps the changes of two processes that write at the same time', async () => {
-    const stateDir = folder();
+    const stateDir = temporaryFolder();
     await (await aCluster({ stateDir })).close();
     const runs = [start(stateDir, 'left', 8), start(stateDir, 'right', 8)];
     await Promise.all(runs.map(({ child }) => once(child, 'close')));
@@ -99,7 +97,7 @@ describe('the state of a cluster', () => {
   });
 
   test('survives a kill at any moment, and frees the locks of the killed process', async () => {
-    const stateDir = folder();
+    const stateDir = temporaryFolder();
     await (await aCluster({ stateDir })).close();
     for (const [round, delayMs] of [5, 23, 61].entries()) {
       const { child, lines } = start(stateDir, `round${round}`, 1000);
@@ -121,7 +119,7 @@ describe('the state of a cluster', () => {
   });
 
   test('loses the quorum tokens of a killed process', async () => {
-    const stateDir = folder();
+    const stateDir = temporaryFolder();
     const cluster = await aCluster({ stateDir });
     const session = officer(nodeAt(cluster, 0));
     session.setMValue(4, 2);
@@ -139,10 +137,10 @@ describe('the state of a cluster', () => {
   });
 
   test('is refused if it belongs to a single HSM or if others can write to it', async () => {
-    const single = folder();
+    const single = temporaryFolder();
     await (await openSimulated(cloudhsm, { state: single })).close();
     await expect(aCluster({ stateDir: single })).rejects.toMatchObject({ code: 'simulator-state' });
-    const open = folder();
+    const open = temporaryFolder();
     chmodSync(open, 0o777);
     await expect(aCluster({ stateDir: open })).rejects.toMatchObject({ code: 'state-unsafe' });
   });
@@ -160,7 +158,7 @@ describe('the state of a cluster', () => {
 
 describe('the devices file', () => {
   test('sets the number of HSMs, which is stored', async () => {
-    const state = folder();
+    const state = temporaryFolder();
     const device = await openSimulated(cloudhsm, { state, nodes: 2 });
     await device.perform({ action: 'generate-key', args: { type: 'aes', bits: 256, label: 'kept' } });
     const { serial } = await device.describe();

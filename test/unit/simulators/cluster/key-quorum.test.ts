@@ -1,11 +1,4 @@
-/**
- * Tests keys that need approvals before they can be used. Each approved token allows one use. Also tests on how many
- * HSMs a new key must exist.
- */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyService, SimulatedCluster, TokenApproval } from '../../../../src/simulators/cluster/cluster.ts';
@@ -26,6 +19,7 @@ import {
   signed,
   userId,
 } from '../../../support/cloudhsm/cluster-fixtures.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const WRAP = { type: CLOUDHSM_CKM.AES_KEY_WRAP_ZERO_PAD };
 const CMAC = { type: CKM.AES_CMAC };
@@ -104,8 +98,7 @@ describe('a key with a quorum', () => {
   });
 
   test('keeps its quorum in the state folder', async () => {
-    const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-key-quorum-'));
-    onTestFinished(() => rmSync(stateDir, { recursive: true, force: true }));
+    const stateDir = folderOfTest();
     const first = await aCluster({ stateDir });
     const owner = logIn(first);
     const guard = { quorum: { manage: 2, use: 2 }, users: [userId(nodeAt(first, 0), 'user5')] };

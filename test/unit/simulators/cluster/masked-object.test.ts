@@ -1,6 +1,5 @@
 /** Tests masked objects: who can export them, what an import creates, and which clusters accept them. */
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CKA, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
@@ -19,6 +18,7 @@ import {
   rsaTemplates,
   userId,
 } from '../../../support/cloudhsm/cluster-fixtures.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const ALL = Object.values(CKA).filter((type) => type !== CKA.VALUE);
 
@@ -138,8 +138,7 @@ describe('writing a masked object', () => {
 
 describe('inserting a masked object', () => {
   test('works in a clone of the cluster, but not in another cluster', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'keyferry-masked-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const folder = folderOfTest();
     const original = join(folder, 'original');
     const { cluster, client } = await aKey({ stateDir: original });
     const clone = join(folder, 'clone');

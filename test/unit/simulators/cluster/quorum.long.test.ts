@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { NodeSession, SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
@@ -16,6 +15,7 @@ import {
   register,
   signed,
 } from '../../../support/cloudhsm/cluster-fixtures.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const signer1 = aSigner();
 const signer2 = aSigner();
@@ -261,7 +261,7 @@ describe('a quorum of officers', () => {
 });
 
 describe('signatures of the openssl program', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'keyferry-quorum-'));
+  const dir = temporaryFolder();
   const path = (name: string): string => join(dir, name);
   const openssl = (...args: string[]): void => {
     execFileSync('openssl', args, { cwd: dir, stdio: 'pipe' });

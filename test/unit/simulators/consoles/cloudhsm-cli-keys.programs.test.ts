@@ -4,14 +4,14 @@
  */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
 import { signTokenFile } from '../../../support/cloudhsm/quorum-officers.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 interface ShownKey {
   readonly 'key-reference': string;
@@ -29,7 +29,7 @@ let cluster: SimulatedCluster;
 let fixture: Fixture;
 
 beforeEach(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-cli-keys-'));
+  dir = temporaryFolder();
   cluster = await consoleCluster();
   fixture = await loggedIn(cluster, 'alice');
 });

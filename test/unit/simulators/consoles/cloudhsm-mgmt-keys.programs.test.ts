@@ -4,8 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HsmNode, HsmRefusal, type SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
@@ -18,6 +17,7 @@ import {
   keyHandleIn,
   PASSWORDS,
 } from '../../../support/cloudhsm/console-fixture.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 let dir: string;
 let cluster: SimulatedCluster;
@@ -25,7 +25,7 @@ let fixture: Fixture;
 let kmu: Fixture;
 
 beforeEach(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-cmu-'));
+  dir = temporaryFolder();
   cluster = await consoleCluster(3);
   fixture = aFixture(openCloudhsmMgmtUtil, cluster);
   kmu = aFixture(openKeyMgmtUtil, cluster);

@@ -3,14 +3,14 @@
  * Also tests signatures that do not count.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
 import { openCloudhsmCli } from '../../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { aFixture, consoleCluster, type Fixture, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 interface AuthData {
   readonly Version: string;
@@ -23,7 +23,7 @@ let cluster: SimulatedCluster;
 let fixture: Fixture;
 
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), 'keyferry-second-factor-'));
+  dir = temporaryFolder();
   for (const name of ['one', 'two']) {
     openssl('genpkey', '-algorithm', 'RSA', '-pkeyopt', 'rsa_keygen_bits:2048', '-out', file(`${name}.key`));
     openssl('pkey', '-in', file(`${name}.key`), '-pubout', '-out', file(`${name}.pem`));

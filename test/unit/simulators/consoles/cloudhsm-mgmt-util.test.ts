@@ -2,8 +2,7 @@
  * Tests cloudhsm_mgmt_util: what it does on each server, what it asks, and what it prints when the servers no longer
  * agree.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
@@ -17,6 +16,7 @@ import {
   keyHandleIn,
   PASSWORDS,
 } from '../../../support/cloudhsm/console-fixture.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 let cluster: SimulatedCluster;
 let fixture: Fixture;
@@ -231,7 +231,7 @@ describe('passwords', () => {
 describe('quorum', () => {
   let folder = '';
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'keyferry-cmu-'));
+    folder = temporaryFolder();
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 

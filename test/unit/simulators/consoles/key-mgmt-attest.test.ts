@@ -2,8 +2,7 @@
  * Tests the option -attest of key_mgmt_util. If the check passes, it prints the vendor's message. If not, it prints
  * keyferry's own message.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
@@ -12,6 +11,7 @@ import { openCluster } from '../../../../src/simulators/cluster/open-cluster.ts'
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
 import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../support/cloudhsm/attestation-fixtures.ts';
 import { aFixture, type Fixture, keyHandleIn, PASSWORDS } from '../../../support/cloudhsm/console-fixture.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const PASS = 'Attestation Check : [PASS]';
 
@@ -22,7 +22,7 @@ let identity: ClusterIdentity;
 const file = (name: string): string => join(folder, name);
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-kmu-attest-'));
+  folder = temporaryFolder();
   cluster = await openCluster({
     stateDir: file('state'),
     hsmType: 'hsm1.medium',

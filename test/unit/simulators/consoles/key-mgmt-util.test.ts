@@ -1,7 +1,6 @@
 /** Tests key_mgmt_util: what it creates, what it refuses, and which messages it prints. */
 import { createDecipheriv } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
@@ -14,6 +13,7 @@ import {
   keyHandleIn,
   PASSWORDS,
 } from '../../../support/cloudhsm/console-fixture.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 let cluster: SimulatedCluster;
 let fixture: Fixture;
@@ -21,7 +21,7 @@ let folder = '';
 const file = (name: string): string => join(folder, name);
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-kmu-'));
+  folder = temporaryFolder();
   cluster = await consoleCluster();
   fixture = aFixture(openKeyMgmtUtil, cluster);
   await fixture.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);

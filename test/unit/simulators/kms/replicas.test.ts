@@ -1,8 +1,6 @@
 /** Multi-Region keys: two simulated Regions of one account that share a state folder. */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
 import {
   type Answer,
@@ -15,6 +13,7 @@ import {
   START_MS,
   stateOf,
 } from '../../../support/kms/kms-service-client.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const DAY_MS = 86_400_000;
 const IRELAND = 'eu-west-1';
@@ -25,7 +24,7 @@ afterEach(async () => {
 });
 
 async function twoRegions(): Promise<readonly [ireland: KmsUnderTest, frankfurt: KmsUnderTest]> {
-  const stateDir = mkdtempSync(join(tmpdir(), 'keyferry-regions-'));
+  const stateDir = temporaryFolder();
   cleanUps.push(() => rmSync(stateDir, { recursive: true }));
   const services = [await aKmsService({ stateDir }), await aKmsService({ stateDir, region: FRANKFURT })] as const;
   for (const { service } of services) cleanUps.push(() => service.close());

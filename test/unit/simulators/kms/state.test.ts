@@ -1,7 +1,6 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
@@ -16,10 +15,11 @@ import {
   stateOf,
 } from '../../../support/kms/kms-service-client.ts';
 import { supportProgram } from '../../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const folders: string[] = [];
 function aFolder(): string {
-  const parent = mkdtempSync(join(tmpdir(), 'keyferry-kms-'));
+  const parent = temporaryFolder();
   folders.push(parent);
   return join(parent, 'state');
 }

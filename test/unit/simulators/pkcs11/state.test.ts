@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { CKA, CKF, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
@@ -10,8 +9,9 @@ import { StateFile } from '../../../../src/simulators/state-file.ts';
 import { aModule, type ModuleUnderTest, makeAes, makeRsa, shown } from '../../../support/pkcs11/cryptoki-module.ts';
 import { refusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';
 import { supportProgram } from '../../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
-const aDir = () => join(mkdtempSync(join(tmpdir(), 'keyferry-sim-')), 'state');
+const aDir = () => join(temporaryFolder(), 'state');
 const labels = (under: ModuleUnderTest): string[] =>
   under.module
     .findObjects(under.session, [])

@@ -3,14 +3,14 @@
  * use it.
  */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { decodeDeviceLog, followsInLog } from '../../../../src/adapters/yubihsm/commands/audit-log.ts';
 import { ByteWriter } from '../../../../src/adapters/yubihsm/wire/bytes.ts';
 import { openSimulatedYubiHsm, type SimulatedYubiHsm } from '../../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { supportProgram } from '../../../support/runner/support-program.ts';
+import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 import { DeviceClient, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
 import { expectRefused } from '../../../support/yubihsm/yubihsm-device-refusals.ts';
 
@@ -18,7 +18,7 @@ let folder: string;
 const opened: SimulatedYubiHsm[] = [];
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-yubihsm-'));
+  folder = temporaryFolder();
 });
 
 afterEach(async () => {

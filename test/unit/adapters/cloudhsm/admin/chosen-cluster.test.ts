@@ -1,19 +1,18 @@
 /** Tests that the administration tool works on the cluster of its device, and on no other. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { readUsers } from '../../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { checkCluster, onCluster } from '../../../../../src/adapters/cloudhsm/admin/chosen-cluster.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { aCluster, PASSWORD } from '../../../../support/cloudhsm/cluster-fixtures.ts';
+import { folderOfTest } from '../../../../support/runner/test-folders.ts';
 
 type Clusters = Readonly<Record<string, readonly string[]>>;
 
 /** Installs the two programs with configurations that list these clusters, by id, with the addresses of their HSMs. */
 function installed(tool: Clusters | string, module: Clusters) {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-sdk-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = folderOfTest();
   for (const part of ['bin', 'lib', 'etc']) mkdirSync(join(folder, part));
   const text = (clusters: Clusters | string): string =>
     typeof clusters === 'string'

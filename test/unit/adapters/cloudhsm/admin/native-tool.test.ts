@@ -1,19 +1,18 @@
 /** Tests the real driver of cloudhsm-cli with programs that behave like it, and with programs that misbehave. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ToolFailure, type ToolOptions, ToolRefusal } from '../../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { nativeTool } from '../../../../../src/adapters/cloudhsm/admin/native-tool.ts';
 import { quotaWaitMs } from '../../../../../src/device/quota-waits.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
+import { folderOfTest } from '../../../../support/runner/test-folders.ts';
 
 const LOGIN: ToolOptions = { login: { role: 'admin', pin: new Secret('officer1:pass-word-1') } };
 
 /** A program with this body. */
 function program(body: string, timeoutMs = 10_000) {
-  const folder = mkdtempSync(join(tmpdir(), 'keyferry-tool-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = folderOfTest();
   const path = join(folder, 'cloudhsm-cli');
   const head = `#!${process.execPath}\nconst answer = (error_code, data) => console.log(JSON.stringify({ error_code, data }));\n`;
   writeFileSync(path, `${head}${body}`, { mode: 0o700 });

@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { createLoginGuard } from '../../../../../src/adapters/pkcs11/login/login.ts';
@@ -7,6 +6,7 @@ import { CKF, CKR } from '../../../../../src/adapters/pkcs11/module/constants.ts
 import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
+import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 const RIGHT = new Secret('right-pin-7731');
 const WRONG = new Secret('wrong-pin-9942');
@@ -50,7 +50,7 @@ let home: string;
 let token: FakeToken;
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'keyferry-login-'));
+  home = temporaryFolder();
   token = new FakeToken();
 });
 
@@ -234,7 +234,7 @@ describe('no PIN is tried if the memory file', () => {
   });
 
   test('cannot be created', async () => {
-    const file = join(mkdtempSync(join(tmpdir(), 'keyferry-login-')), 'file');
+    const file = join(temporaryFolder(), 'file');
     writeFileSync(file, '');
     expect(await loginCode(join(file, 'home'))).toBe('state-unwritable');
     expect(token.tried).toEqual([]);

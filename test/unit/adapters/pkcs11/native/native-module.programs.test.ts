@@ -1,5 +1,4 @@
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { CKA, CKF, CKG, CKK, CKM, CKO, CKR, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
@@ -14,6 +13,7 @@ import { RunningCalls } from '../../../../../src/adapters/pkcs11/native/module-f
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { badModule } from '../../../../support/modules/bad-modules/compile.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/modules/softhsm.ts';
+import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 const bool = (type: number, value: boolean): Attribute => ({ type, value: Uint8Array.of(value ? 1 : 0) });
 const bytes = (type: number, value: Uint8Array): Attribute => ({ type, value });
@@ -37,7 +37,7 @@ describe('loading a module fails with a helpful error if', () => {
   });
 
   test('the file is not a library', async () => {
-    const path = join(mkdtempSync(join(tmpdir(), 'keyferry-native-')), 'module.so');
+    const path = join(temporaryFolder(), 'module.so');
     writeFileSync(path, 'text');
     await expect(load(path)).rejects.toMatchObject({
       code: 'module-not-loaded',

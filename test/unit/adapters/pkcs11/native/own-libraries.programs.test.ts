@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runCli } from '../../../../support/cli/cli-in-process.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../../../support/modules/softhsm.ts';
+import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
-const dir = mkdtempSync(join(tmpdir(), 'own-libraries-'));
+const dir = temporaryFolder();
 const token = makeSoftHsmToken({ dir });
 useSoftHsm(token);
 

@@ -1,6 +1,5 @@
 /** Tests the action `attest` on a simulated cluster from a devices file, and the cases in which it refuses. */
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { cloudhsm } from '../../../../../src/adapters/cloudhsm/adapter.ts';
@@ -11,6 +10,7 @@ import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../../su
 import { administered } from '../../../../support/cloudhsm/cluster-administration.ts';
 import { aCluster } from '../../../../support/cloudhsm/cluster-fixtures.ts';
 import { makeKey, openSimulated } from '../../../../support/pkcs11/pkcs11-devices.ts';
+import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 let state = '';
 let device: KeyDevice;
@@ -28,7 +28,7 @@ const open = (values: Readonly<Record<string, unknown>> = {}): Promise<KeyDevice
 let identity: ClusterIdentity;
 
 beforeAll(async () => {
-  state = mkdtempSync(join(tmpdir(), 'keyferry-attest-'));
+  state = temporaryFolder();
   device = await open();
   await makeKey(device);
   expect(storedIdentity(state)).toBeNull();

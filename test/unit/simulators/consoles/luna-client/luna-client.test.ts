@@ -3,8 +3,7 @@
  * what they refuse.
  */
 import { generateKeyPairSync } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CKA } from '../../../../../src/adapters/pkcs11/module/constants.ts';
@@ -15,6 +14,7 @@ import {
   type LunaFixture,
   PIN,
 } from '../../../../support/cloudhsm/luna-client-fixture.ts';
+import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 const BANNER =
   'Certificate Management Utility (64-bit) v10.4.0-417. Copyright (c) 2021 SafeNet. All rights reserved.\n';
@@ -30,7 +30,7 @@ let pem = '';
 let fixture: LunaFixture;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'keyferry-luna-client-'));
+  folder = temporaryFolder();
   pem = join(folder, 'public.pem');
   writeFileSync(pem, publicKey);
   fixture = await aLunaFixture();
