@@ -46,6 +46,8 @@ export function effectsOfItem(
   });
 }
 
+export const CANARY = 'throw-away key';
+
 /** The order is that of the sentences. */
 const FATES: Readonly<Record<Effect['fate'], string>> = {
   created: 'Created',

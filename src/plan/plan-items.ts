@@ -16,6 +16,7 @@ import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selecti
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
 import { reasonsToSkip } from './selection/stage-files.ts';
+import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
 import { withNamedSuccessors } from './target/named-successors.ts';
 import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-names.ts';
@@ -71,6 +72,7 @@ export async function planItems(
   const items: PlanItem[] = [];
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
+    for (const [at, reason] of draft.reasons.entries()) draft.reasons[at] = withoutMissingInputs(reason, playbook);
     const item = planItem(candidate, draft, items.at(-1));
     const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
@@ -84,7 +86,8 @@ export async function planItems(
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
-  return { ...found, items, differences: differences.counted, effects, stepCounts, exposesPlaintext };
+  const counted = differences.counted.map((each) => ({ ...each, reason: withoutMissingInputs(each.reason, playbook) }));
+  return { ...found, items, differences: counted, effects, stepCounts, exposesPlaintext };
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

@@ -56,7 +56,10 @@ test('has every run and the last check under one signature, without the salt or 
   expect(await fixture.json(...writing('proof'), '--time-stamp', 'proof.tsq')).toMatchObject({
     run: null,
     isSigned: true,
-    checks: [expect.stringContaining('no object for which source was needed')],
+    checks: [
+      expect.stringContaining('no object for which source was needed'),
+      expect.stringContaining('This rests on'),
+    ],
     warnings: [expect.stringContaining('simulated')],
   });
   const ofRuns = runs.flatMap((run) => [`runs/${run}/record.json`, `runs/${run}/journal.txt`]);

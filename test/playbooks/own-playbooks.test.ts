@@ -107,6 +107,13 @@ describe('the plan', () => {
     ]);
   });
 
+  test('advises no input that the playbook lacks', async () => {
+    const fixture = await withKeys(MAIN.replace(/^ +(extractable: \{|attributes:).*\n/gm, ''));
+    const { stdout } = await fixture.keyferry('plan', 'mine.yaml');
+    expect(stdout).toContain('use "attributes: { extractable: true }" in the playbook');
+    expect(stdout).not.toContain('-i extractable');
+  });
+
   test('says what only the run can know', async () => {
     const text = withLabel('${{ steps.pair.spki_sha256 }}');
     const fixture = await withKeys(text.replace('- id: arrived', '$&\n    when: steps.pair.spki_sha256 != ""'));

@@ -18,7 +18,7 @@ import {
 } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
 import { isAboutHalves } from '../../plan-model/causes.ts';
-import { effectLines, effectsOfItem } from '../../plan-model/effects.ts';
+import { CANARY, effectLines, effectsOfItem } from '../../plan-model/effects.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
   mechanismSentences,
@@ -186,7 +186,7 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ...counted(`Will ${will}:`, 'move', () => ['']),
     ...counted('  With a new name:', 'move', ({ source }) => (source.kind === 'key' && source.newName ? [''] : [])),
     ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
-    ...effectLines(head.effects).map((line) => `  ${escapeControls(line)}`),
+    ...effectLines(head.effects?.filter(({ what }) => what !== CANARY)).map((line) => `  ${escapeControls(line)}`),
     ...counted(`Not ${not}:`, 'duplicate', general),
     ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, 'skip', general),
     ...counted(styles.red('Blocked:'), 'block', ({ reason }) => [reason ?? '']),

@@ -8,7 +8,7 @@ import { isNotYet } from '../../device/adapter.ts';
 import { CONTRACTS } from '../../device/kit/contracts.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
-import type { CountedEffect, Effect, ItemEffect } from '../../plan-model/effects.ts';
+import { CANARY, type CountedEffect, type Effect, type ItemEffect } from '../../plan-model/effects.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
@@ -99,7 +99,7 @@ export class EffectCounter {
     return [...devices].map((device) => ({
       fate: 'temporary',
       device,
-      what: 'throw-away key',
+      what: CANARY,
       name,
       count,
       isOfItems: false,
