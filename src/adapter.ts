@@ -6,6 +6,7 @@
 export type { ActionSpec, PredictedEffect } from './device/action-spec.ts';
 export type { Capabilities, Finding } from './device/adapter.ts';
 export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/action.ts';
+export { changes, creates, destroys } from './device/kit/predictions.ts';
 export { STORE_CERTIFICATE } from './device/kit/successor-contract.ts';
 export type { KeyCertificate } from './device/kit/successors/certificate-file.ts';
 export type { CallLimit } from './device/store/call-limit.ts';

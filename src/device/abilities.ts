@@ -166,8 +166,8 @@ export interface CarriesKeys {
 export const carriesKeys = (device: Partial<CarriesKeys>): device is CarriesKeys => device.folder !== undefined;
 
 /**
- * The device takes part in the trials of src/plan/wrapping/trials.ts. These methods create only session objects, and never use
- * a real key. They reject only if the device is lost.
+ * The device takes part in the trials of src/plan/wrapping/trials.ts. These methods create only session objects, and
+ * never use a real key. They reject only if the device is lost.
  */
 export interface TriesRoutes {
   /** Returns the public key (SPKI) of a throw-away pair under which this device receives keys. */

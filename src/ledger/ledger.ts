@@ -237,7 +237,7 @@ export class Ledger {
     addTo(this.#loggedStatements, serial, statement);
   }
 
-  /** Returns all statements of step 2 on a device with an audit log. A rollback does not undo what the log has shown. */
+  /** Returns all statements of step 2 on a device with an audit log. A rollback does not undo a logged use. */
   loggedStatementsOf(serial: string): readonly LoggedStatement[] {
     return this.#loggedStatements.get(serial) ?? [];
   }

@@ -8,7 +8,8 @@ import { keptName } from '../keys/compact-record.ts';
 import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/saved/migration-plan-file.ts';
-import { APPEARED, type Pin, pinOf } from '../plan/saved/pinned-items.ts';
+import type { Pin } from '../plan/saved/pin.ts';
+import { APPEARED, pinOf } from '../plan/saved/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/selection/read-key-list.ts';
 import {
   isTrustColumn,

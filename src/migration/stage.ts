@@ -7,7 +7,7 @@ import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/forecast/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/forecast/highlights.ts';
 import type { Limits } from '../plan/plan-items.ts';
-import type { Pin } from '../plan/saved/pinned-items.ts';
+import type { Pin } from '../plan/saved/pin.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { itemName, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';

@@ -14,10 +14,7 @@
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { Answers } from '../gate/verdict.ts';
-import type { Difference } from '../keys/differences.ts';
-import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, shownName } from '../keys/key-record.ts';
+import { isKeyRef, shownName } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -26,7 +23,7 @@ import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
-import type { PreviewedCall } from './forecast/predict-call.ts';
+import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { provesCopy } from './steps/comparisons.ts';
@@ -38,54 +35,6 @@ import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePla
 import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
 import { hasTrials } from './wrapping/trials.ts';
 import { lengthProblem } from './wrapping/wrapping-length.ts';
-
-/** An item whose action is not decided yet. */
-export interface Draft {
-  /** The answers with which the gate has just allowed the destruction of the key. */
-  answers?: Answers | undefined;
-  scope: Scope;
-  readonly record: KeyRecord | null;
-  /** The name of the key that must become the successor; see named-successors.ts. */
-  namedSuccessor?: string | undefined;
-  /** `move` until a finding changes it. */
-  action: 'move' | 'skip' | 'block' | 'duplicate';
-  readonly reasons: string[];
-  /** The findings that block the item, each reason once. */
-  readonly blocks: Finding[];
-  readonly notes: string[];
-  /** A sentence that says where the target already has this key, or null if it does not have it. */
-  there: string | null;
-  /** Steps that have not been done yet for the key that is already on the target. */
-  missing: readonly string[];
-  /** Set if the copy on the target was compared with the fingerprint from the run that moved the key. */
-  comparedBy?: FingerprintMethod;
-  /** The calls of the steps whose conditions may hold for the item. */
-  readonly calls: PreviewedCall[];
-  /** The attributes that will differ on the copies of the item's objects. */
-  differences: readonly Difference[];
-  gate?: PlanItem['gate'];
-  trust?: PlanItem['trust'];
-  isTrustOpen?: PlanItem['isTrustOpen'];
-  unused?: PlanItem['unused'];
-  refutes?: PlanItem['refutes'];
-  isUnproven?: PlanItem['isUnproven'];
-  successor?: PlanItem['successor'];
-  successorType?: PlanItem['successorType'];
-  successorName?: PlanItem['successorName'];
-}
-
-export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
-  scope,
-  record,
-  action: 'move',
-  reasons: [],
-  blocks: [],
-  notes: [],
-  there: null,
-  missing: [],
-  calls: [],
-  differences: [],
-});
 
 const addOnce = (list: string[], text: string): void => {
   if (!list.includes(text)) list.push(text);

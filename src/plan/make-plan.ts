@@ -20,7 +20,7 @@ import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
 import { trustStatementsIn, trustWarnings, unansweredIn } from './retirement/replaced-signers.ts';
 import { switchedOffWarnings } from './retirement/switched-off-keys.ts';
-import type { Pin } from './saved/pinned-items.ts';
+import type { Pin } from './saved/pin.ts';
 import { emptyPlanBlocks } from './selection/missed-keys.ts';
 import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
 import { mayRun, templateReferences } from './steps/preview-arguments.ts';

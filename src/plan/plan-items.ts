@@ -8,10 +8,11 @@ import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.t
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
-import { AMBIGUOUS, type Candidate, type Draft, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
+import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
+import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter } from './forecast/differences.ts';
-import type { Pin } from './saved/pinned-items.ts';
+import type { Pin } from './saved/pin.ts';
 import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';

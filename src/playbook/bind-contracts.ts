@@ -1,7 +1,7 @@
 /** Gives the steps of a playbook the actions of the real adapters, where its roles ask only for contracts. */
 
 import type { AdapterSpec } from '../device/adapter.ts';
-import { HINTS, isContract, OPTIONAL_ACTIONS } from '../device/kit/contracts.ts';
+import { CONTRACTS, HINTS, isContract, OPTIONAL_ACTIONS } from '../device/kit/contracts.ts';
 import { INSIDE_ACTIONS, SET_USAGE } from '../device/kit/kek-contract.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Playbook, RollbackCall, Scope, Step, Template } from './model.ts';
@@ -9,6 +9,10 @@ import type { Playbook, RollbackCall, Scope, Step, Template } from './model.ts';
 /** Returns the roles that ask for a contract. */
 export const contractRoles = ({ devices }: Pick<Playbook, 'devices'>): readonly string[] =>
   Object.keys(devices).filter((role) => isContract(devices[role]));
+
+/** The contracts say what their actions do, whichever adapter carries them out. */
+export const isInContract = ({ action }: Step): boolean =>
+  Object.values(CONTRACTS).some(({ actions }) => Object.hasOwn(actions, action));
 
 /**
  * `adapters` maps the roles with contracts to the adapters of their devices. Throws `capability-missing` if the

@@ -40,7 +40,7 @@ test('the screen lists the playbook, but explains only the files that people nee
 
 test('the examples in migration.yaml are valid without their comment signs', async () => {
   await keyferry('init', '--from', 'pkcs11', '--to', 'pkcs11');
-  const [required = '', examples = ''] = textOf('migration.yaml').split('# Optional:\n');
+  const [required = '', examples = ''] = textOf('migration.yaml').split(/^#.* are optional:\n/m);
   expect(Object.keys(parse(required + examples))).toEqual(['keyferry', 'migration', 'from', 'to']);
   const { inputs, trust } = parse(required + examples.replaceAll(/^# /gm, ''));
   expect([inputs.subject, trust]).toEqual([

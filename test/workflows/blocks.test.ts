@@ -118,7 +118,10 @@ describe('prepare', () => {
   });
 
   it('creates objects that finally keeps: they are results of a completed run, and left over otherwise', async () => {
-    const playbook = routePlaybook({ finally: [] });
+    const { leftovers } = await fakeFixture().run(routePlaybook({ finally: [] }));
+    expect(leftovers.map(({ reason }) => reason)).toEqual(Array(3).fill(expect.stringMatching(/^a wrapping key/)));
+    // No step wraps with these keys, so they are what the playbook is for.
+    const playbook = routePlaybook({ over: null, canary: null, each: [], finally: [] });
     expect(await fakeFixture().run(playbook)).toMatchObject({ state: 'done', leftovers: [] });
     const fixture = fakeFixture({ script: { 'source import-public-key': async () => refuse() } });
     const failed = await fixture.run(playbook);

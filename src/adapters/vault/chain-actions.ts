@@ -8,6 +8,7 @@ import {
   applied,
   block,
   type Certificates,
+  creates,
   done,
   type Finding,
   type KeyRef,
@@ -17,7 +18,6 @@ import {
   required,
   type StoreAction,
 } from '../../adapter.ts';
-import { creates } from '../../device/kit/predictions.ts';
 import { type Chain, chainFor, chainOf, isAcceptedIssuer, nameIn, parseChain, pemOf } from './chains.ts';
 import { type TransitKey, versionsOf } from './keys.ts';
 import type { Transit } from './transit.ts';

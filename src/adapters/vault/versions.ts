@@ -8,6 +8,7 @@ import {
   ambiguous,
   applied,
   block,
+  changes,
   done,
   type Finding,
   KeyferryError,
@@ -20,7 +21,6 @@ import {
   type StoreAction,
   withDefault,
 } from '../../adapter.ts';
-import { changes } from '../../device/kit/predictions.ts';
 import { type Policy, type TransitKey, versionsOf } from './keys.ts';
 import { BACKUP_AND_RESTORE, lossesOf } from './losses.ts';
 import { nameOf, whyUnnamable } from './names.ts';

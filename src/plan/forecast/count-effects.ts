@@ -5,10 +5,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
 import { isNotYet } from '../../device/adapter.ts';
-import { CONTRACTS } from '../../device/kit/contracts.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
 import { CANARY, type CountedEffect, type Effect, type ItemEffect } from '../../plan-model/effects.ts';
+import { isInContract } from '../../playbook/bind-contracts.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
@@ -197,10 +197,6 @@ export class EffectCounter {
     return this.#createdKey(template, walk, 'private_key') !== undefined;
   }
 }
-
-/** The contracts say what their actions do, whichever adapter carries them out. */
-const isInContract = ({ action }: Step): boolean =>
-  Object.values(CONTRACTS).some(({ actions }) => Object.hasOwn(actions, action));
 
 /** Returns null if the step does not run. If one of its expressions fails, plan-findings.ts blocks the plan. */
 function callOf(step: Step, scope: Scope): PreviewedCall | null {

@@ -9,7 +9,7 @@ import { isKeyRef, type KeyRecord, type KeyRef, locatorName, renamed, usesIn } f
 import { FINDINGS } from '../../ledger/findings.ts';
 import type { Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';
-import type { Draft } from '../decide-items.ts';
+import type { Draft } from '../draft.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from '../steps/gated-steps.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { ADOPTION_WARNING, cannotAdopt, judgeNamesake, namesakeIn } from '../target/namesakes.ts';

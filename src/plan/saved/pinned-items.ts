@@ -2,23 +2,10 @@
 import { locatorName } from '../../keys/key-record.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { releaseField } from '../../plan-model/release-field.ts';
 import { fileDifference, keyDifference } from './compare-inventory.ts';
-
-export interface Pin {
-  /** The new plan has the same devices, inputs and salt. */
-  readonly head: PlanHead;
-  readonly mayExpose: boolean;
-  /** Returns null if the new plan may have the item as it is. */
-  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
-  /** True if the saved plan has promised this key under its old id. */
-  keepsId(item: Pick<PlanItem, 'key'>): boolean;
-  /** Returns the promised items of which a new plan has nothing under the same name. */
-  missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
-  /** Frees the memory. The other functions throw afterwards. */
-  release(): void;
-}
+import type { Pin } from './pin.ts';
 
 export const APPEARED = 'it is new since the plan was made';
 

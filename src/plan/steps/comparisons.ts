@@ -4,6 +4,7 @@
  */
 import { arrivalOf } from '../../device/action-spec.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { isKeyOfItem } from './own-keys.ts';
 import { mayRun } from './preview-arguments.ts';
 import { isKept } from './routes.ts';
 
@@ -25,15 +26,15 @@ export function provesCopy(step: Step, playbook: Steps): boolean {
   const { key } = step.with;
   // After a rotation, the key of the item itself has the new material.
   const isRotating = playbook.each.some(({ spec }) => spec.establishes === 'service-material');
-  return key === undefined || mayBeCopy(key, playbook) || (isRotating && isItemKey(key, playbook));
+  return key === undefined || mayBeCopy(key, playbook) || (isRotating && isSourceKey(key, playbook));
 }
 
 /** For a comparison of the item's key with its copy, in either order: the name of the argument with the copy. */
 export function comparedCopy({ spec: { role }, with: args }: Step, playbook: Steps): string | undefined {
   if (role?.kind !== 'compare') return undefined;
   const [source, target] = [args[role.source], args[role.target]];
-  if (isItemKey(source, playbook) && mayBeCopy(target, playbook)) return role.target;
-  return isItemKey(target, playbook) && mayBeCopy(source, playbook) ? role.source : undefined;
+  if (isSourceKey(source, playbook) && mayBeCopy(target, playbook)) return role.target;
+  return isSourceKey(target, playbook) && mayBeCopy(source, playbook) ? role.source : undefined;
 }
 
 /** Returns the step that brings keys to a device, if no step compares them. Keys from files have no source key. */
@@ -51,18 +52,17 @@ function producerOf(template: Template | undefined, { each, afterEach }: Steps):
   return each.find(({ id }) => id === reference.step) ?? afterEach.find(({ id }) => id === reference.step);
 }
 
-function isItemKey(template: Template | undefined, playbook: Steps): boolean {
-  if (template?.kind !== 'expression') return false;
+function isSourceKey(template: Template | undefined, playbook: Steps): boolean {
   const producer = producerOf(template, playbook);
-  if (producer === undefined) return template.expression.source === 'key';
+  if (producer === undefined) return isKeyOfItem(template);
   // An action such as set-attribute returns the key that it has changed.
-  return producer.spec.effect === 'change' && isItemKey(producer.with.key, playbook);
+  return producer.spec.effect === 'change' && isSourceKey(producer.with.key, playbook);
 }
 
 /** True for the key of the item, and for what steps have computed from it, such as the wrapped key. */
 function comesFromItem(template: Template | undefined, playbook: Steps): boolean {
   const producer = producerOf(template, playbook);
-  if (producer === undefined) return isItemKey(template, playbook);
+  if (producer === undefined) return isSourceKey(template, playbook);
   const { role } = producer.spec;
   if (role?.kind === 'renew') return true;
   if (arrivalOf(producer.spec) !== null) return false;

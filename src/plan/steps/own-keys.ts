@@ -9,6 +9,12 @@ type Removals = NonNullable<Step['spec']['undo']>;
 export const keyRemovals = ({ spec }: Step): Removals =>
   (spec.undo ?? []).filter(({ output }) => spec.effect === 'create' && spec.outputs[output]?.type === 'key');
 
+/** True if the argument is `${{ key }}`. */
+export function isKeyOfItem(template: Template | undefined): boolean {
+  if (template?.kind !== 'expression') return false;
+  return template.expression.type === 'key' && template.expression.references[0]?.kind === 'key';
+}
+
 /** True if the argument is an output of the step. Without `output`, any output counts. */
 export function isOutputOf(template: Template | undefined, step: Step, output?: string): boolean {
   if (template === undefined) return false;
@@ -38,7 +44,7 @@ export function isAlwaysDeleted(step: Step, playbook: Playbook, inputs: Scope['i
 export function createsTransportKey(step: Step, { over, prepare, each }: Playbook): boolean {
   if (keyRemovals(step).length === 0) return false;
   const { purpose, like } = step.with;
-  const isCopyOfItem = arrivalOf(step.spec) !== null && like?.kind === 'expression' && like.expression.source === 'key';
+  const isCopyOfItem = arrivalOf(step.spec) !== null && isKeyOfItem(like);
   const isImportOfItem = step.block === 'each' && step.spec.role?.kind === 'import' && over?.kind === 'files';
   if (isCopyOfItem || isImportOfItem) return false;
   const isForWrapping = purpose?.kind === 'literal' && purpose.value === 'wrapping';

@@ -14,7 +14,7 @@ import { Ledger } from '../../ledger/ledger.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { needsChallenge } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
-import type { Draft } from '../decide-items.ts';
+import type { Draft } from '../draft.ts';
 import { adoptOutputs } from '../selection/sources.ts';
 import { ChallengedCopies } from '../target/challenged-copies.ts';
 import type { Trials } from '../wrapping/trials.ts';

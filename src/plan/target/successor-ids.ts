@@ -10,7 +10,7 @@ import type { KeyRecord, NewName } from '../../keys/key-record.ts';
 import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { onCode } from '../../proof/material.ts';
 import type { Candidate } from '../decide-items.ts';
-import type { Pin } from '../saved/pinned-items.ts';
+import type { Pin } from '../saved/pin.ts';
 import { keyRefOf } from '../selection/sources.ts';
 import { generatingDevices, type PreviewContext } from '../steps/step-preview.ts';
 

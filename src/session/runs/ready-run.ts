@@ -9,7 +9,7 @@ import type { ClaimMark } from '../../journal/device-claims.ts';
 import { makePlan } from '../../plan/make-plan.ts';
 import type { Limits } from '../../plan/plan-items.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/compare-inventory.ts';
-import type { Pin } from '../../plan/saved/pinned-items.ts';
+import type { Pin } from '../../plan/saved/pin.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import type { Plan } from '../../plan-model/model.ts';

@@ -22,7 +22,8 @@ import type {
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId } from '../../journal/entry.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
-import { newDraft, previewEach } from '../../plan/decide-items.ts';
+import { previewEach } from '../../plan/decide-items.ts';
+import { newDraft } from '../../plan/draft.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { isKept, makesCopy } from '../../plan/steps/routes.ts';
 import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/target/challenged-copies.ts';

@@ -1,3 +1,4 @@
+/** The benchmark gives both sides the same work, and says what it has not measured. */
 import { join } from 'node:path';
 import * as koffi from 'koffi';
 import { expect, onTestFinished, test, vi } from 'vitest';

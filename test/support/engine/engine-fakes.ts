@@ -1,3 +1,4 @@
+/** A source and a target in memory, and runs on them, for tests of the rules of the engine itself. */
 import { join } from 'node:path';
 import type { ActionCall, ActionResult, BoundDevice, Forecast, Reconciliation } from '../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../src/errors/keyferry-error.ts';

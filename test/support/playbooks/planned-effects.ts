@@ -1,4 +1,4 @@
-/** Compares the effects of a plan with the stored state of the simulators, and with the files, before and after a run. */
+/** Compares the effects of a plan with the state of the simulators and the files, before and after a run. */
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';

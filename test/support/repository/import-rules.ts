@@ -134,7 +134,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
   },
   gate: {
-    may: ['ledger', 'built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    may: ['ledger', 'encrypted-data', 'built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
     reason: 'the gate judges by the ledger and the devices, so that plans, runs and checks get the same answer',
   },
   ledger: {

@@ -1,3 +1,4 @@
+/** Tests which devices two runs take for the same one, and which claims a run compares with its keys. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';

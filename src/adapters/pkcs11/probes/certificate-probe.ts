@@ -1,3 +1,4 @@
+/** Finds out before a run whether a device stores certificates, and whether more of them fit. */
 import type { Finding } from '../../../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../../../device/certificate-room.ts';
 import { note } from '../../../device/kit/action.ts';

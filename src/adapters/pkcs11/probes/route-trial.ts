@@ -1,6 +1,6 @@
 /**
- * The part of a token in the trial of a route (src/plan/wrapping/trials.ts). It uses the calls and templates of a real move, but
- * only session objects, which the device deletes itself if this process is killed. It never uses a real key.
+ * The part of a token in the trial of a route (src/plan/wrapping/trials.ts). It uses the calls and templates of a real
+ * move, but only session objects, which the device deletes itself if this process is killed. It never uses a real key.
  */
 
 import { createPublicKey, randomBytes } from 'node:crypto';

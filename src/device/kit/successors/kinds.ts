@@ -134,7 +134,8 @@ const familyOf = ({ type, algorithm }: Kind): KeyType | string =>
 
 /**
  * Describes an existing key with the name of the successor. It may be the successor if it is strong enough, because an
- * earlier run may have been asked for a stronger type than this one. src/plan/target/namesakes.ts decides whether it is.
+ * earlier run may have been asked for a stronger type than this one. src/plan/target/namesakes.ts decides
+ * whether it is.
  */
 export function namesakeFinding(device: string, existing: Described, successor: Described, outputs: Outputs): Finding {
   const there = `${device} already has a key with this label and id`;

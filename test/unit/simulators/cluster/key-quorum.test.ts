@@ -1,3 +1,7 @@
+/**
+ * Tests keys that need approvals before they can be used. Each approved token allows one use. Also tests on how many
+ * HSMs a new key must exist.
+ */
 import { describe, expect, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';

@@ -1,3 +1,7 @@
+/**
+ * NSS opens a database read-only if its parameters say so. The token does not call itself write-protected then, but its
+ * sessions can only read.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';

@@ -1,0 +1,16 @@
+/** A pin holds a new plan to the promises of a saved one. pinned-items.ts creates it. */
+import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+
+export interface Pin {
+  /** The new plan has the same devices, inputs and salt. */
+  readonly head: PlanHead;
+  readonly mayExpose: boolean;
+  /** Returns null if the new plan may have the item as it is. */
+  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
+  /** True if the saved plan has promised this key under its old id. */
+  keepsId(item: Pick<PlanItem, 'key'>): boolean;
+  /** Returns the promised items of which a new plan has nothing under the same name. */
+  missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
+  /** Frees the memory. The other functions throw afterwards. */
+  release(): void;
+}
