@@ -96,6 +96,18 @@ test('a successor needs attention until it has its certificate, and a signing ke
   expect(overview.next).toBe("run store-certificates -i 'files=certificates/*.pem'");
 });
 
+test.each([
+  ['no certificate', { isCertified: false }, 'openTrust'],
+  ['a CA certificate or a self-signed one', { isCertified: true, isTrustAnchor: true }, 'openTrust'],
+  ['a certificate from a CA', { isCertified: true }, 'replaced'],
+])('the overview foresees whether a replaced signing key with %s needs a statement', async (_has, seen, place) => {
+  const pair = aRecord('codesign', { class: 'private', attributes: { sign: true } });
+  const signing = { ...pair, locator: { ...pair.locator, class: 'private' } } as const;
+  const ledger = await ledgerAfter(recordedRun(1, 'successor', [arrived(signing, 'replaced')]));
+  Object.assign(ledger.find(signing) ?? {}, seen);
+  expect(placesOf(overviewOf({ ledger, records: [], unreadable: [] }))).toEqual({ [place]: 1 });
+});
+
 test('a key that a service may need again keeps its device', async () => {
   const { concerns } = await after(recordedRun(1, 'service-copy', [arrived(key('a'))]));
   expect(concerns).toMatchObject([{ keys: ['a'], text: expect.stringContaining('Keep source until another HSM') }]);
