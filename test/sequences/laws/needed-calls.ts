@@ -5,6 +5,8 @@ interface NeededCalls {
   readonly kinds: RegExp;
   /** True if no plan can block the objects beforehand, so that a run or the whole command may fail. */
   readonly mayFail?: true;
+  /** True if the refusal can look like a device without session objects. The plan must then admit its doubt. */
+  readonly mayPreventTrial?: true;
 }
 
 const USES = 'ENCRYPT|DECRYPT|SIGN|VERIFY|WRAP|UNWRAP|EXTRACTABLE';
@@ -47,6 +49,12 @@ export const NEEDED_CALLS: readonly NeededCalls[] = [
   {
     why: 'canaries, wrapping pairs and successors are generated',
     kinds: /^(source C_GenerateKey|target C_GenerateKeyPair) \w+_GEN$/,
+  },
+  { why: 'a private key travels under an ephemeral AES key', kinds: /^source C_GenerateKey session SECRET_KEY$/ },
+  {
+    why: 'even the plainest keys need the attribute',
+    kinds: new RegExp(` template (${PROTECTION}|EXTRACTABLE|VALUE_LEN)$`),
+    mayPreventTrial: true,
   },
   {
     why: 'new objects need the attribute',

@@ -39,7 +39,9 @@ test(
       const problems = [...wrongs];
       if (state !== 'finished' && need === undefined) problems.push('the call is not needed');
       if (state !== 'finished' && !isNamed) problems.push('no screen names the call');
-      if (state === 'failed' && need?.mayFail !== true) problems.push('the plan has not foreseen the failure');
+      const isAdmitted = need?.mayPreventTrial === true && screens.includes('The plan has not tested');
+      if (state === 'failed' && need?.mayFail !== true && !isAdmitted)
+        problems.push('the plan has not foreseen the failure');
       expect.soft(problems, `${kind} with ${ckrName(code)}: ${problems.join(', ')}\n${screens}`).toEqual([]);
     }
     process.stdout.write(

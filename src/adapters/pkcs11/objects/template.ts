@@ -337,7 +337,9 @@ async function findDeviations(
     const expected = requested[index];
     if (expected === undefined) continue;
     const actual = readings[index]?.value ?? null;
-    if (isSame(expected.value, actual)) continue;
+    // A missing value counts as false. That would let the session object of a trial pass, and fail a stored one.
+    const isUnread = expected.type === CKA.TOKEN && readings[index]?.failure !== undefined;
+    if (isSame(expected.value, actual) && !isUnread) continue;
     const name = NAMES.get(expected.type) ?? '';
     const shown = actual === null ? 'nothing' : valueText({ type: expected.type, value: actual });
     const message =
