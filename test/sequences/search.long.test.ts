@@ -5,11 +5,12 @@ import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
 import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
 import { Player } from './player.ts';
-import { destroying, requireNoFailure, search } from './search.ts';
+import { destroying, type Passed, requireNoFailure, search } from './search.ts';
 import { THEMES } from './themes.ts';
 
-const SEED = 1;
 const SEQUENCES = 3;
+/** Each change of a generator draws other sequences, and the first ones may all end before a key is destroyed. */
+const MAX_SEQUENCES = 10;
 
 const player = new Player();
 afterAll(() => player.remove());
@@ -79,12 +80,13 @@ describe('sequences of commands and accidents', () => {
   });
 
   it.each([
-    ['playbooks', playbookSequences],
-    ['migrations', migrationSequences],
-  ])('loses nothing, and promises nothing false, in generated sequences of %s', async (_name, generate) => {
-    const isEnough = ({ length }: readonly unknown[]): boolean => length >= SEQUENCES;
-    const result = await search(player, { sequences: generate(), seed: SEED, isEnough, comparesScreens: true });
-    requireNoFailure(result, SEED);
+    ['playbooks', playbookSequences, 1],
+    ['migrations', migrationSequences, 2],
+  ])('loses nothing, and promises nothing false, in generated sequences of %s', async (_name, generate, seed) => {
+    const isEnough = (passed: readonly Passed[]): boolean =>
+      passed.length >= (destroying(passed) > 0 ? SEQUENCES : MAX_SEQUENCES);
+    const result = await search(player, { sequences: generate(), seed, isEnough, comparesScreens: true });
+    requireNoFailure(result, seed);
     expect(destroying(result.passed)).toBeGreaterThan(0);
   });
 });
