@@ -172,7 +172,7 @@ describe('a signed destruction', () => {
     for (const step of [1, 2]) await fixture.retire(0, step);
     await fixture.retire(4, 3, '--skip-wait');
     const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
-    expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8')).toContain(
+    expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8').replaceAll('\n  ', ' ')).toContain(
       `(ksk, wallet), the operator says: "${SAID}"`,
     );
     await fixture.sign();

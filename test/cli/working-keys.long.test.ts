@@ -115,7 +115,8 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
   let survivors: readonly string[] = [];
   for (;;) {
     paste(screen);
-    const next = [...screen.matchAll(/Next: keyferry (.*)/g)].at(-1)?.[1] ?? '';
+    const afterSigning = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1];
+    const next = afterSigning ?? [...screen.matchAll(/Next: keyferry (.*)/g)].at(-1)?.[1] ?? '';
     if (next.startsWith('evidence')) break;
     typed.push(next);
     expect(typed.length, typed.join('\n')).toBeLessThan(12);
@@ -207,7 +208,7 @@ describe('the consent and the statement', () => {
     await fixture.retire(4, 3, '--skip-wait');
     await fixture.json(0, 'approval-request', '--out', 'texts');
     const [name = ''] = readdirSync(join(fixture.dir, 'texts'));
-    const text = readFileSync(join(fixture.dir, 'texts', name), 'utf8');
+    const text = readFileSync(join(fixture.dir, 'texts', name), 'utf8').replaceAll('\n  ', ' ');
     expect(text).toContain('2 keys (billing, mail) cannot be switched off, and have worked until now.');
     expect(text).toContain(UNUSED);
     expect(text).toContain("an application that has keyferry's own login cannot be told apart");

@@ -176,10 +176,10 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
     const { run: id, requests } = await done('approval-request');
     for (const { approver, file } of requests as { approver: string; file: string }[]) {
       const signature = `${approver}.sig`;
-      const statement = execFileSync('cat', [file], { cwd: dir, encoding: 'utf8' });
+      const statement = execFileSync('cat', [file], { cwd: dir, encoding: 'utf8' }).replaceAll('\n  ', ' ');
       expect(statement).toMatch(/^keys: 4 of 5 will be destroyed$/m);
       expect(statement).toMatch(
-        /^statement: .* only the files that somebody listed.* Backups, archives .*: nothing -- /m,
+        /^statement:\n- .* only the files that somebody listed.* Backups, archives .*: nothing$/m,
       );
       expect(statement).toContain('(payments-rsa), the operator says: "nobody verifies"');
       execFileSync('openssl', ['dgst', '-sha256', '-sign', `${approver}.key`, '-out', signature, file], { cwd: dir });
