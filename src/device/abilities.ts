@@ -112,6 +112,8 @@ export interface HoldsKeks {
 export interface KekFacts {
   /** The algorithms, as manifests name them, with which the key decrypts data keys. */
   readonly opens: readonly string[];
+  /** Like `opens`, for a login with all rights. Only for devices on which each key permits its own algorithms. */
+  readonly permits?: readonly string[];
   /** The algorithms with which the key encrypts data keys and decrypts them again, the best one first. */
   readonly seals: readonly string[];
   /** Further such algorithms. keyferry keeps one of them or takes it from a row, but never chooses it. */

@@ -3,7 +3,7 @@
  * with the number of keys or files. No trial decrypts data of the user.
  */
 import { createPublicKey, randomBytes } from 'node:crypto';
-import type { SampleRequest, SampleResult } from '../device/abilities.ts';
+import type { KekFacts, SampleRequest, SampleResult } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord, Usage } from '../keys/key-record.ts';
@@ -59,14 +59,19 @@ export class Samples {
 
   /** False only if the old key certainly could not decrypt with this padding. The key itself is not used. */
   async mayHavePadding(old: TriedKey, padding: string): Promise<boolean> {
-    const { holder, record } = old;
-    const { device, description } = holder;
+    const { device, description } = old.holder;
     if (device.readSamples !== undefined) return (await this.#withThrowAwayKey(old, padding)).state !== 'refused';
     const documented = SERVICE_PADDINGS[description.adapter];
     if (documented !== undefined) return documented.includes(padding);
-    const facts = await this.#once(old, 'facts', async () => await device.describeKek?.(refOn(holder, record.locator)));
+    const facts = await this.factsOf(old);
+    if (facts?.permits !== undefined) return facts.permits.includes(padding);
     if (facts === undefined || facts.problem !== undefined || facts.serviceFormat !== undefined) return true;
     return facts.opens.includes(padding);
+  }
+
+  factsOf(key: TriedKey): Promise<KekFacts | undefined> {
+    const { holder, record } = key;
+    return this.#once(key, 'facts', async () => await holder.device.describeKek?.(refOn(holder, record.locator)));
   }
 
   async #withThrowAwayKey(key: TriedKey, algorithm: string, ivBytes?: number): Promise<SampleResult> {

@@ -117,7 +117,7 @@ async function ofMovedRsaKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceip
   const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => bound !== holder);
   let lack: string | undefined;
   for await (const copy of copiesOf({ ...search, others, ignoresUsers: true }, substitute)) {
-    if (isSameProduct(old, copy)) return met(stays.seen(copy.holder, 'its copy, on the same kind of device'));
+    if (await isSameProduct(key, copy)) return met(stays.seen(copy.holder, 'its copy, on the same kind of device'));
     const lacking = await lackingPaddings(key, copy);
     if (lacking === null)
       return met(stays.seen(copy.holder, 'its copy, and opens a sample in each padding of the old device'));
@@ -130,9 +130,17 @@ async function ofMovedRsaKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceip
 }
 
 /** PKCS#11 is an interface to many products and modes. Each other adapter stands for one product. */
-function isSameProduct({ bound, record }: OldKey, copy: Copy): boolean {
+async function isSameProduct({ context, old }: KeyAtRisk, copy: Copy): Promise<boolean> {
+  const { bound, record } = old;
   if (isKind(bound.settings, 'pkcs11') || bound.description.adapter !== copy.holder.description.adapter) return false;
-  return copy.record.rights === record.rights && isRsaCipher(copy.record.type, usesIn(copy.record.attributes));
+  const uses = usesIn(copy.record.attributes);
+  if (!isRsaCipher(copy.record.type, uses)) return false;
+  if (copy.record.rights === record.rights) return true;
+  // Most copies differ in rights that do not matter here, such as the right to be exported.
+  const samples = Samples.of(context.options);
+  const needed = (await samples.factsOf({ holder: bound, record, uses: old.uses }))?.permits ?? [];
+  const kept = (await samples.factsOf({ ...copy, uses }))?.permits ?? [];
+  return needed.length > 0 && needed.every((padding) => kept.includes(padding));
 }
 
 /** Returns null if the copy opens a sample in each padding that the old key may have had. */

@@ -95,6 +95,7 @@ export const holdsKeks = (hsm: YubiHsm): Pick<HoldsKeks, 'describeKek' | 'openDa
     const lacking = new Set(own.flatMap(([, each]) => (isAllowed(each) ? [] : each.capability)));
     return {
       opens: own.flatMap(([name, each]) => (isAllowed(each) ? name : [])),
+      permits: own.map(([name]) => name),
       seals: [],
       problem: lacking.size === 0 ? undefined : `needs an authentication key with ${[...lacking].join(' or ')}`,
     };
