@@ -230,7 +230,7 @@ describe('a restore onto another device', () => {
   it('restores every object with its id, label, domains and capabilities, and names existing objects', async () => {
     const planned = await keyferry('plan', playbook('yubihsm-restore'), '--items', '-i', 'files=backup/*.wrapped');
     expect(planned.code).toBe(0);
-    const lines = planned.stdout.split('\n').filter((line) => /0x\w+\.wrapped /.test(line));
+    const lines = planned.stdout.split('\n').filter((line) => /0x\w+\.wrapped /.test(line) && line.includes(' bytes'));
     expect(lines).toHaveLength(8);
     const kept = "every YubiHSM has the factory's authentication key";
     expect(lines.filter((line) => line.includes('factory'))).toEqual([expect.stringMatching(`${CONFLICT}.*${kept}`)]);
