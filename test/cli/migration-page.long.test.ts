@@ -45,7 +45,7 @@ test('the page of the whole migration shows each stage only when it is reached, 
   });
   const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
   expect(readFileSync(join(fixture.dir, String(requests[0]?.file)), 'utf8')).toMatch(
-    /^labels: ("[\w-]+",? ){3}and 1 more \(list: .+\)$/m,
+    /^labels: ("[\w-]+",? ){3}and 1 more \(list: [^)]+\)$/m,
   );
 
   await fixture.sign();

@@ -115,7 +115,9 @@ test('a named pair takes the place of a generated successor, which stays', async
   expect(dueIn(await fixture.migrate(4))).toEqual(['rollover']);
   await generate(fixture, 'target', pair('zone', '0b0c'));
   const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stdout]).toEqual([0, expect.stringContaining(`(id ${generated}), stays on target`)]);
+  // The statement about trust was made for the generated pair.
+  expect([code, stdout]).toEqual([4, expect.stringContaining(`(id ${generated}), stays on target`)]);
+  expect(stdout).toContain('in other words');
   expect(await idsOn(fixture)).toEqual(['0b0c', generated].sort());
   const files = ['zone-0b0c.csr', 'zone-0b0c.pub.pem', 'zone.csr', 'zone.pub.pem'];
   expect(readdirSync(join(fixture.dir, 'requests')).sort()).toEqual(files);
@@ -124,6 +126,7 @@ test('a named pair takes the place of a generated successor, which stays', async
   list(fixture, 'zone,zone');
   expect((await fixture.keyferry('check')).stdout).toContain('fits several keys');
   list(fixture, 'zone,');
+  fixture.describe(`keys: keys.csv\n${STATED.replace('the new key', 'the adopted key')}`);
   expect(work(await fixture.migrate(0))).toEqual({});
   await fixture.retire(0, 1);
 });

@@ -7,7 +7,6 @@ import { describe, expect, test } from 'vitest';
 import { type CapabilityName, capabilityNames } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
-import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { SimulatedDeks } from '../../support/files/kek-fixture.ts';
 import { NO_QUOTAS } from '../../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
@@ -189,9 +188,7 @@ test('the successor of an exportable key is not exportable, and gets no other ca
   await generate(fixture, ['decrypt-cbc'], true);
   await logIn(fixture, 'source', OLD);
   await logIn(fixture, 'target', SUCCESSORS);
-  const playbook = readFileSync(join(REPOSITORY, 'playbooks/replace-keys.yaml'), 'utf8');
-  fixture.write('replace-all.yaml', playbook.replace(' && !key.extractable', ''));
-  await fixture.json(0, 'run', 'replace-all.yaml', '-i', 'prefix=', '--yes');
+  await fixture.json(0, 'run', 'replace-keys', '-i', 'also_extractable=true', '-i', 'prefix=', '--yes');
   expect(usesOn(fixture, 'target')).toEqual(onlyTheirOwn(['decrypt-cbc']));
 });
 
@@ -202,8 +199,8 @@ test('the keys of a PKCS#11 device move to a YubiHSM', async () => {
   fixture.describe('inputs: { without_certificates: true }');
   const { check } = await fixture.migrate(4);
   fixture.describe(`inputs: { without_certificates: true, allow_lost: "${check?.lostUses?.allowLost}" }`);
-  // Certificates cannot move to a YubiHSM with their keys.
-  expect((await fixture.migrate(4)).check?.counts).toEqual({ same: 1, 'lost-certificate': 2 });
+  // Certificates cannot move to a YubiHSM with their keys, so they count in their files.
+  expect((await fixture.migrate(0)).check?.counts).toEqual({ same: 3 });
 });
 
 test('the DEKs under every algorithm of a YubiHSM go to AWS KMS', async () => {
