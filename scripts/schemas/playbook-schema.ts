@@ -15,7 +15,7 @@ type AdapterSpecs = Readonly<Record<string, AdapterSpec>>;
 
 export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
   const elsewhere = new Map([
-    [STEP, { $ref: '#/$defs/step' }],
+    [STEP, { $ref: '#/$defs/anyStep' }],
     [CANARY, { $ref: '#/$defs/canary' }],
   ]);
   const root = objectSchema(PLAYBOOK, { elsewhere });
@@ -31,11 +31,11 @@ export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
     properties: { ...asObject(root.properties), devices },
     ...onlyKnownActions({ ...adapters, ...CONTRACTS }),
     $defs: {
-      known: knownStep({ ...adapters, ...CONTRACTS }),
+      step: knownStep({ ...adapters, ...CONTRACTS }),
       // Validators copy a definition without references to each of its uses. That is more code than they can run.
-      step: { ...step, properties: { ...asObject(step.properties), do: { $ref: '#/$defs/do' } } },
+      anyStep: { ...step, properties: { ...asObject(step.properties), do: { $ref: '#/$defs/do' } } },
       do: { ...asObject(asObject(step.properties).do), examples: completions(adapters) },
-      canary: { ...objectSchema(CANARY), description: CANARY.description, $ref: '#/$defs/step' },
+      canary: { ...objectSchema(CANARY), description: CANARY.description, $ref: '#/$defs/anyStep' },
     },
   };
   return { path: 'schema/playbook.schema.json', text: `${JSON.stringify(schema, null, 2)}\n` };
@@ -43,7 +43,7 @@ export function generatePlaybookSchema(adapters: AdapterSpecs): GeneratedFile {
 
 /** An external adapter can have any action and argument. So these are checked only if all adapters are built in. */
 function onlyKnownActions(adapters: AdapterSpecs): JsonSchema {
-  const known = { $ref: '#/$defs/known' };
+  const known = { $ref: '#/$defs/step' };
   const blocks = BLOCKS.map((block) => [block, { items: known }]);
   return {
     if: { properties: { devices: { additionalProperties: { enum: Object.keys(adapters) } } } },
@@ -61,7 +61,7 @@ const actionNames = (adapters: AdapterSpecs): readonly string[] =>
 function knownStep(adapters: AdapterSpecs): JsonSchema {
   const ofDevices = `(?!(${BUILT_IN_ROLES.join('|')})\\.)[^.]+\\.(${actionNames(adapters).join('|')})`;
   const calls = [...builtInCalls().map((call) => call.replace('.', '\\.')), ofDevices];
-  const known = { $ref: '#/$defs/known' };
+  const known = { $ref: '#/$defs/step' };
   return {
     properties: { do: { pattern: `^(${calls.join('|')})$` }, steps: { items: known }, rollback: known },
     allOf: argumentRules(adapters),

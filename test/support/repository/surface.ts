@@ -100,9 +100,9 @@ const formsOf = (schema: Schema): readonly Schema[] => [
 ];
 
 export function actionArguments(): Declared {
-  const { $defs } = JSON.parse(readShipped('schema/playbook.schema.json'));
-  // Releases up to 0.4.0 have the rules in the definition of a step.
-  const rules: readonly Partial<Record<'if' | 'then', Schema>>[] = ($defs.known ?? $defs.step).allOf;
+  const rules: readonly Partial<Record<'if' | 'then', Schema>>[] = JSON.parse(
+    readShipped('schema/playbook.schema.json'),
+  ).$defs.step.allOf;
   const entries: Record<string, string[]> = {};
   const required: Record<string, string[]> = {};
   for (const rule of rules) {
