@@ -37,11 +37,6 @@ interface FaultCase {
   /** How often a run of three keys makes the call. */
   readonly times: number;
   /**
-   * How many of these calls are refused because of their template. They change nothing, and keyferry repeats them with
-   * another template.
-   */
-  readonly refused: number;
-  /**
    * How many calls come before and only delete temporary session keys. With these, keyferry shows that it can see
    * private objects.
    */
@@ -49,14 +44,14 @@ interface FaultCase {
 }
 
 const CREATING: readonly FaultCase[] = [
-  { role: 'cluster', call: 'C_GenerateKeyPair', times: 2, refused: 1 },
-  { role: 'classic', call: 'C_CreateObject', times: 1, refused: 0 },
-  { role: 'classic', call: 'C_GenerateKey', times: 1, refused: 0 },
-  { role: 'cluster', call: 'C_UnwrapKey', times: 4, refused: 0 },
+  { role: 'cluster', call: 'C_GenerateKeyPair', times: 1 },
+  { role: 'classic', call: 'C_CreateObject', times: 1 },
+  { role: 'classic', call: 'C_GenerateKey', times: 1 },
+  { role: 'cluster', call: 'C_UnwrapKey', times: 4 },
 ];
 const DELETING: readonly FaultCase[] = [
-  { role: 'classic', call: 'C_DestroyObject', times: 2, refused: 0 },
-  { role: 'cluster', call: 'C_DestroyObject', times: 3, refused: 0, earlier: 3 },
+  { role: 'classic', call: 'C_DestroyObject', times: 2 },
+  { role: 'cluster', call: 'C_DestroyObject', times: 3, earlier: 3 },
 ];
 
 const BLOCKING: ReadonlySet<string> = new Set(['C_CreateObject', 'C_DestroyObject']);
@@ -83,7 +78,6 @@ describe.each(CASES)('a fault in $call on the $role', (fault) => {
         const made = devices.calls(fault.role, fault.call) - (fault.earlier ?? 0);
         if (kind !== 'busy') expect(made, `${kind} at ${nth}: not called again`).toBe(fault.times);
         if (made < nth) break;
-        if (nth <= fault.refused && kind !== 'busy') continue;
         const { entries } = await journalOf(fixture, result.run);
         // A synchronous call blocks the engine's thread, so no timeout can fire before its answer.
         if (kind === 'late-reply' && BLOCKING.has(fault.call)) continue;
@@ -102,9 +96,7 @@ describe.each(CASES)('a fault in $call on the $role', (fault) => {
           playbook: impatient(),
         });
         await expectMigrated(fixture, before, result);
-        // A refused call is refused before its answer could be lost.
-        const logins = kind === 'late-disconnect' && nth <= fault.refused ? 0 : 1;
-        expect(devices.calls(fault.role, 'C_Login'), `${kind} at ${nth}`).toBe(logins);
+        expect(devices.calls(fault.role, 'C_Login'), `${kind} at ${nth}`).toBe(1);
       }
     },
   );
