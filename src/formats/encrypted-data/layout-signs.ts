@@ -35,8 +35,12 @@ export function mayBeSeveralKeys(text: string, algorithm: string): boolean {
 }
 
 /** Ciphertext does not contain eight given bytes by chance. `from` is the first offset that counts. */
-export const containsIv = (bytes: Uint8Array, iv: Uint8Array, from: number): boolean =>
-  iv.length >= 8 && Buffer.from(bytes).includes(Buffer.from(iv), from);
+export function containsIv(bytes: Uint8Array, iv: Uint8Array, from: number): boolean {
+  const buffer = Buffer.from(bytes);
+  // An IV of zeros in front seems to stand at offset 1 too, if the ciphertext begins with a zero.
+  const isInFront = from > 0 && buffer.subarray(0, iv.length).equals(iv);
+  return iv.length >= 8 && buffer.includes(Buffer.from(iv), isInFront ? Math.max(from, iv.length) : from);
+}
 
 export const IV_INSIDE = `it has its IV elsewhere than at its beginning, so it has a header or a trailer that keyferry would damage; list a file with only the ciphertext instead, or ${BY_APPLICATION}`;
 

@@ -100,7 +100,8 @@ it('re-encryption distinguishes readable content from the possible result of a w
   // A sparse file needs no disk space itself, but its result does.
   fixture.write('huge', '');
   truncateSync(join(fixture.dir, 'huge'), 2 ** 43);
-  files.writeManifest('huge.csv', [{ ...stranger, path: 'huge' }]);
+  // An IV of zeros would be found inside this file.
+  files.writeManifest('huge.csv', [{ ...stranger, path: 'huge', iv: '01'.repeat(16) }]);
   const { warnings } = await fixture.json('plan', 'reencrypt-data.yaml', '-i', 'manifest=huge.csv');
   expect(warnings).toContainEqual(
     expect.stringMatching(/^the results need 8,796,093,022,208 bytes on the disk of .* less room$/),
