@@ -114,8 +114,8 @@ class AttributeReader {
   readonly #failing = new Set<number>();
   /** The attributes that have failed for a throw-away key too, with their errors. */
   readonly #unreadable = new Map<number, number>();
-  /** Settles when the first failed request has been examined. That examination never waits for another one. */
-  #firstFailure: Promise<unknown> | undefined;
+  /** The first examination of each failed request. It waits only for the very first one, and for shorter requests. */
+  readonly #examinations = new Map<string, Promise<unknown>>();
 
   constructor(module: Cryptoki, testable: readonly number[]) {
     this.#module = module;
@@ -144,10 +144,15 @@ class AttributeReader {
       if (!isFailedRead(error)) throw error;
     }
     // Many keys fail at the same time, and the first one shows what the others need not ask for.
-    if (this.#firstFailure !== undefined) await this.#firstFailure;
+    const [first] = this.#examinations.values();
+    if (first !== undefined) await first;
+    // The very first one may have been about a key of another class, which has other attributes.
+    const request = types.join();
+    if (this.#examinations.has(request)) await this.#examinations.get(request);
     if (types.some((type) => this.#unreadable.has(type))) return await this.#readPartly(session, object, types);
     const readings = this.#examine(session, object, types, suspects);
-    this.#firstFailure ??= readings.catch(() => undefined);
+    const examination = readings.catch(() => undefined);
+    if (!this.#examinations.has(request)) this.#examinations.set(request, examination);
     return await readings;
   }
 
