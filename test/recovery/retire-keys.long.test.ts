@@ -45,13 +45,17 @@ const reasonsOf = async (fixture: PlaybookFixture, ...args: string[]): Promise<r
     ({ reason }) => reason,
   );
 
-it.each([
-  ['fixed-usage', /switch encrypt and wrap .* off/],
-  ['one-way-usage', /source switched off the usage of the throw-away key, but not on again; no real key was changed/],
-])('a device with %s refuses the throw-away key, so no real key is changed', async (defect, message) => {
+it('the plan finds a device that switches off no use', async () => {
+  const fixture = await prepared();
+  change(fixture, 'defects: [fixed-usage]');
+  expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(Array(2).fill(expect.stringMatching(/switch-off: false/)));
+});
+
+it('a device that cannot switch a use on again fails with the throw-away key, so no real key is changed', async () => {
+  const message = /source switched off the usage of the throw-away key, but not on again; no real key was changed/;
   const fixture = await prepared();
   const before = await keysOf(fixture);
-  change(fixture, `defects: [${defect}]`);
+  change(fixture, 'defects: [one-way-usage]');
   const refused = await fixture.keyferry('run', STOP_ENCRYPTING, '--yes', '--json');
   expect(errorOf(refused)).toMatchObject({ code: 'canary-failed', message: expect.stringMatching(message) });
   expect(lastJson(refused)).toMatchObject({ state: 'failed', summary: { migrated: 0, pending: 2 }, leftovers: [] });
@@ -120,7 +124,7 @@ it('a retired key does not count as a successor', async () => {
   const retired = ['-i', 'without_successor=true', '--device', 'source=target'];
   await fixture.json('run', STOP_ENCRYPTING, '--yes', ...retired);
   expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(
-    Array(2).fill(expect.stringMatching(/its successor on target cannot encrypt, wrap/)),
+    Array(2).fill(expect.stringMatching(/its successor on target cannot encrypt, sign, wrap/)),
   );
   await fixture.json('run', STOP_DECRYPTING, '--yes', ...retired);
   expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(
@@ -160,8 +164,8 @@ it('the runs that later plans depend on are never pruned', async () => {
 it('a lost reply is reconciled by a look at the key', async () => {
   const fixture = await prepared();
   const before = await keysOf(fixture);
-  // The first two calls switch the canary off and on.
-  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: lost-reply, nth: 3 }]');
+  // The first call is the trial of the plan, and the next two switch the canary off and on.
+  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: lost-reply, nth: 4 }]');
   const { summary, run } = await fixture.json('run', STOP_ENCRYPTING, '--yes', '--concurrency', '1');
   expect(summary).toMatchObject({ migrated: 2, failed: 0, needsAttention: 0 });
   await fixture.json('rollback', String(run), '--yes');
@@ -195,7 +199,7 @@ each:
 
 it('a paused run proves nothing until it has ended', async () => {
   const fixture = await prepared(1);
-  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: gone, nth: 4 }]');
+  change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: gone, nth: 5 }]');
   const lost = await atDay(-31, () =>
     fixture.keyferry('run', STOP_DECRYPTING, '--yes', '--json', '--concurrency', '1'),
   );
@@ -230,7 +234,10 @@ it('a key is not destroyed while a listed file needs it', async () => {
   expect(await reasons()).toEqual([null, null]);
   // Nothing is assumed about a file that has changed since its commit.
   fixture.write('invoice.bin', 'Nobody knows which key has written this file.');
-  expect(await reasons()).toEqual([expect.stringMatching(/nothing proves that the new key reads it/), null]);
+  expect(await reasons()).toEqual([
+    expect.stringMatching(/nothing proves that the new key reads it/),
+    expect.stringMatching(/invoice.bin may need it/),
+  ]);
 });
 
 it('a plan that moves a key again warns about the uses that its retirement has switched off', async () => {

@@ -23,6 +23,8 @@ const SLOWEST = [
     'secrets',
     'recovery/rehearsal-trials',
     'playbook-runs',
+    'playbooks/true-plans',
+    'sequences/laws/refused-calls',
     'integration/modules/softhsm-two-runs',
     'integration/modules/softhsm-to-nss',
     'recovery/kill',
