@@ -77,14 +77,22 @@ test('a mistyped name gets a hint, and one device under one or two names is refu
   expect(existsSync(join(fixture.dir, '.keyferry/ledger'))).toBe(false);
 });
 
+/** If only one of these calls fails, keys are compared with the other. */
+const CIPHER_CALLS = 'C_Encrypt and C_Decrypt';
+
+function faultsIn(calls: string, kind: string): string {
+  const faults = calls.split(' and ').map((call) => ({ call, kind, probability: 1 }));
+  return `$&\n    faults: ${JSON.stringify(faults)}`;
+}
+
 test.each([
-  ['source', 'C_Encrypt'],
-  ['target', 'C_Encrypt'],
+  ['source', CIPHER_CALLS],
+  ['target', CIPHER_CALLS],
   ['target', 'C_GetAttributeValue'],
 ])('nothing is cleared or recorded if %s fails in %s', async (device, call) => {
   const fixture = await aFixtureWithKeys(['a']);
   await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
-  const faults = `$&\n    faults: [{ call: ${call}, kind: full, probability: 1 }]`;
+  const faults = faultsIn(call, 'full');
   fixture.write(fixture.devices, textOf(fixture, fixture.devices).replace(`state: simulated/${device}`, faults));
   const { code, stdout, stderr } = await fixture.keyferry('check', ...BOTH, '--json', '--items');
   // A read of attributes that keeps failing means that the device is busy, whatever the error is.
@@ -97,7 +105,7 @@ test.each([
 
 test('a key that the new device stays too busy to use could not be read', async () => {
   const fixture = await halfMoved();
-  const faults = '$&\n    faults: [{ call: C_Encrypt, kind: busy, probability: 1 }]';
+  const faults = faultsIn(CIPHER_CALLS, 'busy');
   fixture.write(fixture.devices, textOf(fixture, fixture.devices).replace('state: simulated/target', faults));
   expect(await check(fixture, ...BOTH)).toMatchObject([5, { a: 'unreadable' }]);
 });
