@@ -72,7 +72,7 @@ test('a successor that can no longer encrypt keeps the old key', async () => {
   const backwards = ['--device', 'source=target', '--device', 'target=source', '--home', 'other'];
   await fixture.json(0, ...STEP_1, ...backwards, '-i', 'without_successor=true');
   expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'lost-use': 1 } });
-  await fixture.json(0, 'check', '-i', 'allow_lost=encrypt,wrap');
+  await fixture.json(0, 'check', '-i', 'allow_lost=encrypt,sign,wrap');
 });
 
 test('a decision covers a key whose copy lacks uses', async () => {

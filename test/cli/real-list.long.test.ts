@@ -66,6 +66,9 @@ test('a wave has the files of its keys, and each owner speaks only for their own
 
   const destroy = (code: number) => fixture.retire(code, 3, '--wave', 'pilot', '--skip-wait');
   for (const step of [1, 2]) await fixture.retire(0, step, '--wave', 'pilot');
+  // Until the file of the other wave is converted, it may be under the key of the pilot.
+  expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'untried-data': 1 } });
+  expect(work(await fixture.migrate(4, '--allow-plaintext'))).toMatchObject({ replace: 1, data: 1 });
   await destroy(4);
   await fixture.sign();
   const changed = MigrationFixture.copyOf(fixture.dir);
@@ -77,7 +80,7 @@ test('a wave has the files of its keys, and each owner speaks only for their own
 
   // The file of the destroyed key holds nothing back.
   const rest = await fixture.migrate(4, ...ALL);
-  expect([work(rest), waits(rest)]).toEqual([{ replace: 1, data: 1, 'cut-over': 1 }, ['data']]);
+  expect([work(rest), waits(rest)]).toEqual([{ 'cut-over': 1 }, ['data']]);
   const { items } = await fixture.json<CheckDocument>(5, 'check');
   expect(items).toMatchObject([{ label: 'key-0002', reason: expect.stringContaining('no listed file needs it, but') }]);
   list('no backups says Anna', 'nothing says Bert');
