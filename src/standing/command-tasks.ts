@@ -87,7 +87,7 @@ export function notRetiredTasks(objects: readonly OpenObject[], context: Context
   const untried = objects.find(({ objection }) => objection?.finding === 'untried-data');
   const remarks = untried === undefined ? [] : [`The check says about ${untried.label}: ${untried.objection?.reason}.`];
   return [
-    ...tasksFor('not-retired', objects, { remarks }),
+    ...tasksFor('not-retired', objects, { remarks, values: untried === undefined ? [] : ['untried-data'] }),
     ...tasks.filter(({ kind, isDue }) => isDue && OWN_WAITS.includes(kind)),
   ];
 }

@@ -37,6 +37,8 @@ function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 
   if (!isDue || hasNoCommand) return { command: null };
   if (kind === 'way-back') return { command: `rollback ${values[0]}` };
   if (kind === 'in-use') return { command: 'retire --step 2' };
+  // The file that keeps the key can belong to any wave.
+  if (kind === 'not-retired' && values.includes('untried-data')) return { command: 'migrate' };
   if (option !== undefined) return { command: `${migrateCommand(how)} --${option}` };
   if (how.planFile === undefined) return { command: migrateCommand(how) };
   // A plan file does only what it has promised, and a new input may outdate it.

@@ -68,7 +68,8 @@ test('a wave has the files of its keys, and each owner speaks only for their own
   for (const step of [1, 2]) await fixture.retire(0, step, '--wave', 'pilot');
   // Until the file of the other wave is converted, it may be under the key of the pilot.
   expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'untried-data': 1 } });
-  expect(work(await fixture.migrate(4, '--allow-plaintext'))).toMatchObject({ replace: 1, data: 1 });
+  expect((await destroy(4)).waitingFor[0]?.text).toMatch(/sample-2.bin may need it.* run: keyferry migrate$/);
+  expect(work(await fixture.migrate(4, '--allow-plaintext'))).toEqual({ replace: 1, data: 1 });
   await destroy(4);
   await fixture.sign();
   const changed = MigrationFixture.copyOf(fixture.dir);
