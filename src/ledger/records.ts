@@ -44,7 +44,7 @@ export interface RecordHead {
   readonly notes?: readonly string[];
   /** For a check: true if the device has public keys or certificates of destroyed keys, which count as no objects. */
   readonly hasRemains?: boolean;
-  /** Those of the notes that matter only when the device can go. Until then, a terminal leaves them out. */
+  /** These notes matter only when the device can go. Until then, a terminal leaves them out. */
   readonly laterNotes?: readonly string[];
   /** For a check: `Ledger.editionOf` at its start. Releases before 0.4.1 have none. */
   readonly edition?: string;

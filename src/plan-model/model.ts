@@ -58,7 +58,7 @@ export interface PlanItem {
   readonly successorType?: KeyRecord['type'];
   /** The id and the label (hex) of that successor, if its device has not named it as the plan would. */
   readonly successorName?: Pick<KeyRecord['locator'], 'id' | 'label'>;
-  /** What the run does for an item that moves. Absent in plans of earlier releases. */
+  /** Lists the effects for an item that moves. Absent in plans of earlier releases. */
   readonly effects?: readonly ItemEffect[];
   readonly source:
     | (Listing & {
@@ -225,7 +225,7 @@ export interface PlanHead {
   readonly grounds?: readonly string[];
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */
   readonly differences?: readonly CountedDifference[];
-  /** What the run will create, change and destroy. Absent in plans of earlier releases. */
+  /** Counts the objects that the run will create, change and destroy. Absent in plans of earlier releases. */
   readonly effects?: readonly CountedEffect[];
   readonly version: string;
   readonly createdAt: string;
