@@ -165,6 +165,8 @@ describe('the certificates of a key that moves without them', () => {
     expect(work(await fixture.migrate(0))).toEqual({});
     fixture.write(file, `${OLD}`);
     expect(await reasonIn(fixture)).toContain('lacks its certificate "root"');
+    fixture.write(file, `${ROOT}`);
+    expect(await reasonIn(fixture)).toContain('lacks its certificate "web"');
     rmSync(join(fixture.dir, file));
     await fixture.migrate(0);
 

@@ -33,6 +33,7 @@ async function sameCertificates(key: KeyAtRisk, on: DeviceIndex, old: readonly O
 
   const missing = await missingOn(on, old);
   const { locator } = question.record;
+  let lacking = missing[0];
   let remedy = '';
   for (const choices of context.ledger.choicesOf(locator.serial)) {
     const folder = await context.certificateFolder(choices.certificates);
@@ -45,10 +46,11 @@ async function sameCertificates(key: KeyAtRisk, on: DeviceIndex, old: readonly O
     // The certificate of an issuer is in the files of other keys too.
     const path = paths[missing.findIndex(({ id }) => id === locator.id)] ?? paths[0];
     if (path !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(path));
+    lacking = missing[paths.indexOf(undefined)];
     if (!isServiceCopy(substitute))
       remedy = `, and cannot store it; with the input without_certificates, migrate writes it into ${relative('.', choices.certificates)}`;
   }
-  return open('lost-certificate', `${on.bound.settings.name} lacks its certificate ${missing[0]?.name}${remedy}`);
+  return open('lost-certificate', `${on.bound.settings.name} lacks its certificate ${lacking?.name}${remedy}`);
 }
 
 async function missingOn(holder: DeviceIndex, all: readonly OtherObject[]): Promise<readonly OtherObject[]> {
