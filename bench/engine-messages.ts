@@ -34,5 +34,4 @@ export interface EngineReply {
 }
 
 export type EngineMessage =
-  | { readonly kind: 'done'; readonly reply: EngineReply }
-  | { readonly kind: 'failed'; readonly message: string };
+  { readonly kind: 'done'; readonly reply: EngineReply } | { readonly kind: 'failed'; readonly message: string };

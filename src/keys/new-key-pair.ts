@@ -9,8 +9,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
 
 type KeyPairOptions =
-  | { readonly namedCurve: string; readonly paramEncoding?: 'explicit' }
-  | { readonly modulusLength: number };
+  { readonly namedCurve: string; readonly paramEncoding?: 'explicit' } | { readonly modulusLength: number };
 
 export function newKeyPair(options: KeyPairOptions): KeyPairKeyObjectResult {
   const pair = 'namedCurve' in options ? generateKeyPairSync('ec', options) : generateKeyPairSync('rsa', options);

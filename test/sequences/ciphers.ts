@@ -2,13 +2,7 @@
 import { constants, createCipheriv, createDecipheriv, type KeyObject, privateDecrypt, randomBytes } from 'node:crypto';
 
 export type Cipher =
-  | 'aes-cbc'
-  | 'aes-cbc-nopad'
-  | 'aes-gcm'
-  | 'vault-transit'
-  | 'aws-kms'
-  | 'rsa-pkcs1'
-  | 'rsa-oaep-sha256';
+  'aes-cbc' | 'aes-cbc-nopad' | 'aes-gcm' | 'vault-transit' | 'aws-kms' | 'rsa-pkcs1' | 'rsa-oaep-sha256';
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;

@@ -14,16 +14,7 @@ import {
 } from '../support/repository/surface.ts';
 
 type Section =
-  | 'commands'
-  | 'errorCodes'
-  | 'playbooks'
-  | 'actions'
-  | 'json'
-  | 'csv'
-  | 'required'
-  | 'library'
-  | 'types'
-  | 'files';
+  'commands' | 'errorCodes' | 'playbooks' | 'actions' | 'json' | 'csv' | 'required' | 'library' | 'types' | 'files';
 const surfaceOf = (release: string): Record<Section, Entries> =>
   JSON.parse(readFileSync(new URL(`samples/${release}/surface.json`, import.meta.url), 'utf8'));
 

@@ -32,12 +32,7 @@ export type Task =
   | { readonly call: 'check' };
 
 export type FleetCode =
-  | 'fleet-file'
-  | 'other-migration'
-  | 'other-state-directory'
-  | 'not-proven'
-  | 'run-failed'
-  | 'internal';
+  'fleet-file' | 'other-migration' | 'other-state-directory' | 'not-proven' | 'run-failed' | 'internal';
 export type Code = ErrorCode | FleetCode;
 
 /** The result of the check that has cleared the old device. */

@@ -20,8 +20,7 @@ import { type Action, applied, type Source } from './action.ts';
 
 /** The result of `search`: the created object, or the reason why there is none. */
 export type SearchResult<Created> =
-  | { readonly state: 'created'; readonly object: Created }
-  | Exclude<Reconciliation, { readonly state: 'done' }>;
+  { readonly state: 'created'; readonly object: Created } | Exclude<Reconciliation, { readonly state: 'done' }>;
 
 /**
  * Target: the object that a call will create, as the action describes it. Its id is undefined if keyferry chooses it.

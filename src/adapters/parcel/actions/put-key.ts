@@ -95,8 +95,7 @@ function changeSince(parcel: Parcel, packed: Packed, state: KeyState): string | 
 
 /** Either the parcel has the key as it is now, or the key needs the file `file`. `reason` is for the plan. */
 type Placement =
-  | { readonly there: Packed }
-  | { readonly there?: undefined; readonly file: string; readonly reason: string | null };
+  { readonly there: Packed } | { readonly there?: undefined; readonly file: string; readonly reason: string | null };
 
 function placementOf(parcel: Parcel, state: KeyState): Placement {
   const files = sameIn(parcel, state.like).map((packed) => ({ packed, reason: changeSince(parcel, packed, state) }));
