@@ -4,24 +4,25 @@
  */
 
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
-import { dayOf, keys } from '../encoding/quantities.ts';
+import { dayOf, keys, time } from '../encoding/quantities.ts';
 import { DAY_MS } from '../gate/waiting-time.ts';
 import { labelText, shownName } from '../keys/key-record.ts';
+import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import type { Opener } from '../ledger/folders.ts';
-import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
-import { manifestsIn } from '../ledger/ledger.ts';
+import { type Ledger, manifestsIn, type ReadDevice } from '../ledger/ledger.ts';
 import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { migrationOf } from '../plan-model/model.ts';
 import { about, type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
+import { taskAfterPlaybooks } from './open-objects.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
-import { openData, playbookAdvice, serviceNeeds } from './playbook-advice.ts';
+import { PLAYBOOK_REMEDIES, type PlaybookRemedy } from './playbook-remedies.ts';
 import { type RunRecord, retryable } from './run-record.ts';
 import type { Standing } from './standing.ts';
-import { checkOf, devicesOf, type Group, groupsOf, inputOf, PARCEL } from './suggested-commands.ts';
-import { wordsOf } from './task-words.ts';
-import type { TaskKind } from './tasks.ts';
+import { checkOf, devicesOf, type Group, groupsOf, inputOf, PARCEL, routeOf, surveyOf } from './suggested-commands.ts';
+import { needInWords, wordsOf } from './task-words.ts';
+import { newTask, type TaskKind } from './tasks.ts';
 
 export function concernsOf(runs: KnownRuns, places: Places, standing: Standing | undefined): readonly Concern[] {
   const { ledger } = runs;
@@ -37,18 +38,10 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
     ...failures(runs, failed.map(failedKey), 'key'),
     ...failures(runs, failedFiles, 'file'),
     ...expiringCopies(places, ledger),
-    ...(standing === undefined
-      ? []
-      : ofMigration(
-          runs,
-          only(places, (each) => each === serial),
-          standing,
-        )),
-    ...playbookAdvice(
-      runs,
-      only(places, (each) => each !== serial),
-      (each) => each !== serial,
-    ),
+    ...playbookTasks(runs, places, serial),
+    ...places.unnamed.map((unnamed) => unnamedKeys(unnamed, serial)),
+    ...(standing === undefined ? [] : migrationTasks(standing)),
+    ...ledger.oldDevices.flatMap((old) => (old.device.serial === serial ? [] : otherObjects(old, places))),
     ...groupsOf(withoutCopy, ledger).map(onlyCopyIsOff),
     ...ledger.oldDevices.flatMap((device) => unseenObjects(device, places)),
     ...groupsOf(at('packed'), ledger).map(packedKeys),
@@ -57,38 +50,78 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
   ];
 }
 
-const only = ({ keys, objects, unnamed }: Places, isMeant: (serial: string) => boolean): Places => ({
-  keys: keys.filter(({ entry }) => isMeant(entry.locator.serial)),
-  objects: objects.filter(({ entry }) => isMeant(entry.serial)),
-  unnamed: unnamed.filter(({ device }) => isMeant(device.device.serial)),
-});
-
 /** The next command does these tasks, or asks for them, and no object is at risk until then. */
 const ROUTINE: readonly TaskKind[] = ['compare', 'unused', 'last-statement'];
 
-/** The next command of the migration does the work, with its lists and waves. So only a rollback is named here. */
-function ofMigration(runs: KnownRuns, places: Places, { tasks, migration }: Standing): readonly Concern[] {
-  const { ledger } = runs;
-  const withOpenData = groupsOf(
-    places.keys.filter(({ place }) => place === 'openData'),
-    ledger,
-  );
-  const rollbacks = withOpenData
-    .flatMap((group) => openData(group, runs))
-    .filter(({ command }) => command?.startsWith('rollback'));
-  // A check turns this need into a task.
-  const unchecked = serviceNeeds({ ...places, keys: places.keys.filter(({ entry }) => !entry.objection) }, ledger);
-  const unnamed = places.unnamed.map(({ count: many }): Concern => {
-    const text = `No run has processed ${keys(many, 'other key')} on ${migration.from.name}.`;
-    return { text, keys: [], command: null, turn: 'never' };
-  });
-  const open = tasks
+/** The next command of the migration does the work, with its lists and waves, so no task names a command. */
+function migrationTasks({ tasks, migration }: Standing): readonly Concern[] {
+  return tasks
     .filter(({ kind }) => !ROUTINE.includes(kind))
-    .map((task): Concern => {
+    .map((task) => {
       const labels = task.objects.map(({ label }) => label).sort();
       return { text: wordsOf(task, migration), keys: labels, command: null, turn: 'never', task: task.kind };
     });
-  return [...rollbacks, ...unchecked, ...unnamed, ...open];
+}
+
+/** Has one entry for each remedy and route. `migrated` is the serial number of the migration's old device. */
+function playbookTasks(known: KnownRuns, places: Places, migrated: string | undefined): readonly Concern[] {
+  const { ledger } = known;
+  const byRow = groupBy(places.keys, (key) => {
+    const kind = taskAfterPlaybooks(key, ledger);
+    const row = PLAYBOOK_REMEDIES.find(({ task, fits }) => task === kind && (fits?.(key, ledger) ?? true));
+    const isOfMigration = key.entry.locator.serial === migrated && !row?.isBeyondMigrate?.(key);
+    return kind === null || isOfMigration ? 'nothing' : (row ?? 'no-remedy');
+  });
+  const withRemedy = PLAYBOOK_REMEDIES.flatMap((row) =>
+    groupsOf(byRow.get(row) ?? [], ledger).map((group) => playbookTask(row.task, group, row.remedy(group, known))),
+  );
+  const others = groupsOf(byRow.get('no-remedy') ?? [], ledger).map((group) => playbookTask('decision', group));
+  return [...withRemedy, ...others];
+}
+
+function playbookTask(kind: TaskKind, { route, keys: all }: Group, remedy?: PlaybookRemedy): Concern {
+  const { source: from, target: to = { name: 'the target' } } = route;
+  const sentences = [needInWords(newTask(kind, { count: all.length }), { from, to })];
+  if (remedy !== undefined) sentences.push(remedy.way);
+  if (kind === 'data' || kind === 'certificates') sentences.push(`Keep ${from.name} until then.`);
+  const entry = all.find((key) => key.entry.objection !== undefined)?.entry;
+  if (kind === 'decision' && entry?.objection !== undefined)
+    sentences.push(
+      `The check of ${time(entry.objection.at)} says about ${shownName(entry)}: ${entry.objection.reason}.`,
+    );
+  return {
+    text: sentences.join(' '),
+    keys: labelsOf(all),
+    command: remedy?.command ?? null,
+    turn: remedy?.turn ?? 'never',
+  };
+}
+
+function unnamedKeys({ device: { device, by }, count }: Places['unnamed'][number], migrated?: string): Concern {
+  const command = device.serial === migrated ? null : surveyOf(routeOf(by, device.serial));
+  return {
+    text: `No run has processed ${keys(count, 'other key')} on ${device.name}.`,
+    keys: [],
+    command,
+    turn: 'last',
+  };
+}
+
+/** These adapters list objects that the playbook copy-objects cannot read. */
+const WITHOUT_COPY_OBJECTS = ['keystore', 'yubihsm'];
+
+function otherObjects({ device, by, listed }: ReadDevice, { objects }: Places): readonly Concern[] {
+  const all = objects
+    .filter(({ place, entry }) => place === 'toDo' && entry.serial === device.serial && entry.object.kind !== 'hidden')
+    .map(({ entry }) => entry.object);
+  if (all.length === 0 || listed?.isComplete === false) return [];
+  const kinds = [...groupBy(all, ({ kind }) => kind)].map(([kind, { length }]) => keys(length, OBJECT_NOUNS[kind]));
+  const canCopy = all.some(({ kind }) => kind !== 'other') && !WITHOUT_COPY_OBJECTS.includes(device.adapter);
+  const text =
+    `No key takes along ${kinds.join(' and ')} on ${device.name}. ` +
+    `Copy ${form(all, 'it', 'them')} ${canCopy ? 'with the playbook copy-objects' : 'with another tool'}, ` +
+    'or say with --leave who has decided against that.';
+  return [{ text, keys: all.map(({ name }) => name).sort(), command: checkOf(device, by.devices), turn: 'never' }];
 }
 
 function onlyCopyIsOff(group: Group): Concern {

@@ -13,6 +13,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { shownName } from '../keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { areNumbered, namedKey } from '../plan-model/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../plan-model/migration-plan.ts';
 import { migrationOf, stageOf } from '../plan-model/model.ts';
@@ -20,8 +21,9 @@ import { isRetiring, STAGES } from '../playbook/stages.ts';
 import type { Concern, Turn } from './concern.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
+import { taskAfterPlaybooks } from './open-objects.ts';
 import type { OpenWork } from './open-work.ts';
-import type { PlacedKey, Places } from './places.ts';
+import type { Place, PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
 import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } from './retirement.ts';
 import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
@@ -276,28 +278,28 @@ function verification({ records, ledger }: KnownRuns, { keys }: Places): string 
   return run === undefined ? undefined : `verify ${others.length === 0 ? run : '--all'}`;
 }
 
+const NEVER_RETIRED: readonly Place[] = ['destroyed', 'leftBehind', 'needsAttention'];
+
 function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null {
-  const old = places.keys.filter(
-    ({ place, arrival }) =>
-      arrival !== null && ['moved', 'replaced', 'retired', 'openTrust', 'otherFormat'].includes(place),
-  );
+  // Each task that a playbook can settle has had its turn, and the retirement takes the statements as inputs.
+  const old = places.keys.filter(({ place, arrival }) => arrival !== null && !NEVER_RETIRED.includes(place));
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   for (const step of [1, 2] as const) {
     const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
     if (group !== undefined)
-      return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, trustInput(group.keys))}`;
+      return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, trustInput(group.keys, ledger))}`;
   }
   const [unused] = groups;
   if (unused === undefined) return null;
   const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
   const elsewhere = statement ? inputOf('elsewhere', statement) : NOTHING_ELSE;
   // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
-  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys)}`;
+  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys, ledger)}`;
 }
 
 /** The input speaks for all keys of the command, so an earlier statement is repeated only if they all share it. */
-function trustInput(keys: readonly PlacedKey[]): string {
+function trustInput(keys: readonly PlacedKey[], ledger: Ledger): string {
   const [statement, ...others] = new Set(keys.flatMap(({ entry }) => entry.trust?.statement ?? []));
-  const isOpen = others.length > 0 || keys.some(({ place }) => place === 'openTrust');
+  const isOpen = others.length > 0 || keys.some((key) => taskAfterPlaybooks(key, ledger) === 'trust');
   return inputOf('trust', isOpen ? 'nobody needs their signatures, says NAME' : statement);
 }

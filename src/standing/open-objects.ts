@@ -6,13 +6,13 @@ import type { Versioned } from '../keys/key-name.ts';
 import { type Locator, shownName } from '../keys/key-record.ts';
 import { shownObject } from '../keys/other-object.ts';
 import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../ledger/entry.ts';
-import type { Finding } from '../ledger/findings.ts';
+import { FINDINGS, type Finding } from '../ledger/findings.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import type { CheckResult, ListedObject } from '../ledger/records.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
-import type { Place, PlacedKey, Places } from './places.ts';
+import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
 import type { TaskKind, TaskObject } from './tasks.ts';
 
 export interface OpenKey {
@@ -152,12 +152,35 @@ const FINDING_OF_PLACE: Readonly<Partial<Record<Place, Objection>>> = {
   otherFormat: objectionOf('other-format'),
 };
 
-function recordedObjection({ entry, place, arrival }: PlacedKey, ledger: Ledger): Objection | null {
+const objectionOfLedger = ({ place, arrival }: PlacedKey): Objection | null =>
+  FINDING_OF_PLACE[place] ?? (arrival === null ? ONLY_HERE : null);
+
+function recordedObjection(key: PlacedKey, ledger: Ledger): Objection | null {
+  const { entry, place } = key;
   if (ledger.awaitsAdoption(entry)) return objectionOf('unadopted');
   const { objection } = entry;
   const isCertifiedSince = objection?.finding === 'uncertified' && place !== 'uncertified';
   if (objection !== undefined && !isCertifiedSince) return objection;
   const isStatedSince = !entry.hasAmbiguousName && ledger.trustIn(namedKey(entry)).length > 0;
   if (place === 'openTrust' && isStatedSince) return null;
-  return FINDING_OF_PLACE[place] ?? (arrival === null ? ONLY_HERE : null);
+  return objectionOfLedger(key);
 }
+
+/** Single playbooks end without a check, so the ledger counts before the last check. Null: no task is open. */
+export function taskAfterPlaybooks(key: PlacedKey, ledger: Ledger): TaskKind | null {
+  const { entry, place, arrival } = key;
+  // concerns.ts reports failed keys, packed keys, and retired keys without a copy.
+  if (place === 'needsAttention') return outcomeOf(entry)?.state === 'failed' ? null : 'decision';
+  if (place === 'packed' || (place === 'retired' && arrival === null)) return null;
+  if (entry.destroyed !== undefined || entry.decision !== undefined) return null;
+  if (place === 'backedUp' && !ledger.devices.get(entry.locator.serial)?.isLeaving) return null;
+  const objection = objectionOfLedger(key) ?? entry.objection;
+  if (objection !== undefined) return FINDINGS[objection.finding].task;
+  return place === 'moved' && isOnlyInService(entry, ledger) ? FINDINGS['service-need'].task : null;
+}
+
+const isOnlyInService = ({ service, arrivals, receipt, packings }: KeyEntry, ledger: Ledger): boolean =>
+  service !== undefined &&
+  receipt === undefined &&
+  !arrivals.some(({ kind, state }) => kind === 'copy' && state === 'holds') &&
+  !packings.some(({ state, locator }) => state === 'holds' && ledger.find({ locator })?.trial !== undefined);

@@ -33,6 +33,23 @@ const amountOf = ({ amounts }: Task): string =>
 
 const them = ({ count }: Task): string => (count === 1 ? 'it' : 'them');
 
+/** Says what a task is about. The way on follows, which differs between a migration and single playbooks. */
+export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { readonly name: string }>): string {
+  switch (task.kind) {
+    case 'certificates':
+      if (task.isDue) return `No certificate yet for ${oldKeys(task)}.`;
+      return `The successors of ${which(task, 'key pair')} will need certificates, which keyferry compares with the requests.`;
+    case 'data':
+      return `Data may still need ${oldKeys(task)}.`;
+    case 'format':
+      return `Data may still need ${which(task, task.isDue ? 'moved key' : 'key')}, because ${to.name} cannot decrypt all that ${from.name} can.`;
+    case 'trust':
+      return `Verifiers may still need signatures of ${oldKeys(task)}.`;
+    default:
+      return `${from.name} is still needed for ${which(task, 'object')}.`;
+  }
+}
+
 type Words = (task: Task, migration: FollowedMigration) => string;
 
 const WORDS: Readonly<Record<TaskKind, Words>> = {
@@ -56,7 +73,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under leave.`,
   simulated: (task, { from, to }) =>
     `${from.name} is still needed for ${which(task, 'object')}, because ${to.name} is simulated. Only a real device can take the place of ${from.name}.`,
-  decision: (task, { from }) => `${from.name} is still needed for ${which(task, 'object')}.`,
+  decision: needInWords,
   certificates,
   'changed-certificates': (task) =>
     `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
@@ -134,26 +151,22 @@ function lostUses(task: Task): string {
   return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow_lost.`;
 }
 
-function certificates(task: Task, { choices }: FollowedMigration): string {
-  const need = task.isDue
-    ? `No certificate yet for ${oldKeys(task)}.`
-    : `The successors of ${which(task, 'key pair')} will need certificates, which keyferry compares with the requests.`;
-  return `${need} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
+function certificates(task: Task, migration: FollowedMigration): string {
+  const { choices } = migration;
+  return `${needInWords(task, migration)} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
 }
 
 function oldData(task: Task, migration: FollowedMigration): string {
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
-  return `Data may still need ${oldKeys(task)}. ${waysForData(migration)}${options}`;
+  return `${needInWords(task, migration)} ${waysForData(migration)}${options}`;
 }
 
 function otherFormat(task: Task, migration: FollowedMigration): string {
-  const { from, to } = migration;
-  const keys = which(task, task.isDue ? 'moved key' : 'key');
   const ways = task.isDue
     ? waysForData(migration)
     : 'A copy on an escrow device can. Without one, say in the input elsewhere that no such data exists.';
-  return `Data may still need ${keys}, because ${to.name} cannot decrypt all that ${from.name} can. ${ways}`;
+  return `${needInWords(task, migration)} ${ways}`;
 }
 
 function waysForData(migration: FollowedMigration): string {
@@ -187,7 +200,7 @@ function trust(task: Task, migration: FollowedMigration): string {
     task.count > NAMED_OBJECTS && task.edit.length > 0
       ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
       : '';
-  return `Verifiers may still need signatures of ${oldKeys(task)}. When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${stale}${limit}`;
+  return `${needInWords(task, migration)} When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${stale}${limit}`;
 }
 
 const leaveList = ({ choices, file }: FollowedMigration): string =>

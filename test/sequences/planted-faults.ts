@@ -149,7 +149,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the overview does not mention files that only an old key reads',
-    replacements: [['standing/playbook-advice.js', "at('openData')", '[]']],
+    replacements: [['standing/open-objects.js', "openData: objectionOf('open-data'),", '']],
     sequence: { theme: 'data', victim: 'fixed-hmac', start: 2, steps: ['rollback reencrypt-data', STEP_1] },
     violation: /^false-overview/,
   },
