@@ -119,7 +119,6 @@ export function subjectOf(
   );
   const own = statement?.join('').trim() || [];
   const sentences = [own, plan.workingKeys?.sentences ?? [], quotedTrust(plan), plan.grounds ?? []].flat();
-  const paragraphs = sentences.map((sentence) => ascii(sentence.replaceAll('…', '...').replaceAll('’', "'")));
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   const fields = {
@@ -129,10 +128,17 @@ export function subjectOf(
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
   };
-  const lines = Object.entries(fields).flatMap(([name, value]) => folded(`${name}: ${value}`));
-  if (paragraphs.length === 0) return { ...fields, lines };
-  const points = paragraphs.flatMap((paragraph) => folded(`- ${paragraph}`));
-  return { ...fields, statement: paragraphs.join(' -- '), lines: [...lines, 'statement:', ...points] };
+  const lines = linesToSign(fields, sentences);
+  if (sentences.length === 0) return { ...fields, lines };
+  return { ...fields, statement: sentences.map(plainAscii).join(' -- '), lines };
+}
+
+const plainAscii = (sentence: string): string => ascii(sentence.replaceAll('…', '...').replaceAll('’', "'"));
+
+export function linesToSign(fields: Readonly<Record<string, string>>, sentences: readonly string[]): readonly string[] {
+  const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}`);
+  if (sentences.length > 0) lines.push('statement:', ...sentences.map((sentence) => `- ${plainAscii(sentence)}`));
+  return lines.flatMap(folded);
 }
 
 const LINE_CHARACTERS = 100;
@@ -171,40 +177,30 @@ export interface StatementFacts {
 export function statementText({ run, digest, approver, request }: StatementFacts): string {
   if (request.migrationPlan !== undefined) return planStatementText(request.migrationPlan, approver, request);
   const { lines, ...fields }: Partial<ApprovalSubject> = request.about ?? {};
-  const head = textOf(STATEMENT_FORMAT, [
-    ['run', run],
-    ['step', request.step],
-    ['plan', digest],
-    ['approver', approver],
-    ['nonce', request.nonce],
-    ['expires', expiryText(request.expiresAt)],
-    ...(lines === undefined ? Object.entries(fields) : []),
-  ]);
-  return head + (lines ?? []).map((line) => `${ascii(line)}\n`).join('');
+  const { step, nonce, expiresAt } = request;
+  const head = { run, step, plan: digest, approver, nonce, expires: expiryText(expiresAt) };
+  return textOf(STATEMENT_FORMAT, lines === undefined ? { ...head, ...fields } : head, lines);
 }
 
 /** The statement for the plan of a migration. Its first line differs, so that it never approves a step of a run. */
-export const planStatementText = (
+export function planStatementText(
   digest: string,
   approver: string,
   { nonce, expiresAt, about }: Pick<ApprovalRequest, 'nonce' | 'expiresAt' | 'about'>,
-): string =>
-  textOf(PLAN_STATEMENT_FORMAT, [
-    ['plan', digest],
-    ['approver', approver],
-    ['nonce', nonce],
-    ['expires', expiryText(expiresAt)],
-    ['action', about?.action ?? 'none'],
-    ['playbooks', about?.playbook ?? 'none'],
-    ['devices', about?.devices ?? 'none'],
-    ['work', about?.keys ?? 'none'],
-  ]);
+): string {
+  const head = { plan: digest, approver, nonce, expires: expiryText(expiresAt) };
+  if (about?.lines !== undefined) return textOf(PLAN_STATEMENT_FORMAT, head, about.lines);
+  const { action = 'none', playbook = 'none', devices = 'none', keys = 'none' } = about ?? {};
+  return textOf(PLAN_STATEMENT_FORMAT, { ...head, action, playbooks: playbook, devices, work: keys });
+}
 
-function textOf(format: string, fields: readonly (readonly [string, string])[]): string {
-  for (const [name, value] of fields) {
+/** The order of the fields is signed too. */
+function textOf(format: string, fields: Readonly<Record<string, string>>, lines: readonly string[] = []): string {
+  const head = Object.entries(fields).map(([name, value]) => {
     if (!/^[\x20-\x7e]+$/.test(value)) throw new Error(`the ${name} of an approval is not one line of ASCII`);
-  }
-  return `${[format, ...fields.map(([name, value]) => `${name}: ${value}`)].join('\n')}\n`;
+    return `${name}: ${value}`;
+  });
+  return `${[format, ...head, ...lines.map(ascii)].join('\n')}\n`;
 }
 
 /** The time in UTC, to the second, for example 2026-03-01T12:00:00Z. */

@@ -12,14 +12,15 @@ import {
   storeSignature,
 } from '../approvals/plan-requests.ts';
 import { approvalRefused, requirePinnedKey, type SubmittedSignature } from '../approvals/signature.ts';
-import { ascii, expiryAfter, expiryText, hasExpired, planStatementText } from '../approvals/statement.ts';
+import { ascii, expiryAfter, expiryText, hasExpired, linesToSign, planStatementText } from '../approvals/statement.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { DAY_MS } from '../gate/waiting-time.ts';
-import { type MigrationPlan, promisedItems } from '../plan-model/migration-plan.ts';
+import { type MigrationPlan, sizeOf } from '../plan-model/migration-plan.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { PlanApprovalDocument } from '../report/documents.ts';
+import { stageInWords } from '../report/migration-plan-lines.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { SessionOptions } from '../session/caller.ts';
 import { runsIn } from '../session/project/find-run.ts';
@@ -147,16 +148,22 @@ export async function requestSignatures(
 function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const working = stages.flatMap((stage) => {
     const { head: own } = stage.plan;
-    const size = stage.oldKeys?.length ?? promisedItems(stage).length;
-    return size === 0 ? [] : { own, text: `${quantity(size, nounOf(own))} will ${verbsOf(own).will}` };
+    const size = sizeOf(stage);
+    return size === 0 ? [] : { stage, own, text: `${quantity(size, nounOf(own))} will ${verbsOf(own).will}` };
   });
-  return {
-    action: ascii(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`),
-    playbook: ascii(working.map(({ own }) => own.playbook).join(', ')) || 'none',
-    devices:
-      ascii(head.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`).join(', ')) || 'none',
-    keys: ascii(working.map(({ text }) => text).join('; ')) || 'none',
-  };
+  const action = ascii(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`);
+  const playbook = ascii(working.map(({ own }) => own.playbook).join(', ')) || 'none';
+  const devices = ascii(
+    head.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`).join(', '),
+  );
+  const keys = ascii(working.map(({ text }) => text).join('; ')) || 'none';
+  const sentences = [
+    `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
+    ...working.map(({ stage }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)}`),
+    `No key on ${head.from} is switched off or destroyed.`,
+  ];
+  const lines = linesToSign({ action, playbooks: playbook, devices, work: keys }, sentences);
+  return { action, playbook, devices, keys, lines };
 }
 
 /** Records the signature if it counts. Otherwise rejects with `approval-refused`, and records nothing. */

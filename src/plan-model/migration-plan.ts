@@ -86,6 +86,8 @@ export function promisedItems({ plan, waiting }: Pick<SavedStage, 'plan' | 'wait
   return plan.items.filter(({ action, index }) => action === 'move' || indexes.has(index));
 }
 
+export const sizeOf = (stage: SavedStage): number => stage.oldKeys?.length ?? promisedItems(stage).length;
+
 /** The plan of files that still wait for their new keys cannot know yet that it needs plaintext. */
 export const mayExpose = ({ name, plan, waiting }: SavedStage): boolean =>
   plan.head.exposesPlaintext || (isConverting(name) && waiting.length > 0);

@@ -171,7 +171,10 @@ export interface PlanApproval {
   readonly nonce: string;
   /** Milliseconds since the epoch. */
   readonly expiresAt: number;
-  readonly about: Readonly<Record<'action' | 'playbook' | 'devices' | 'keys', string>>;
+  readonly about: Readonly<Record<'action' | 'playbook' | 'devices' | 'keys', string>> & {
+    /** The text that the approvers sign. Requests before 0.5.0 have one line for each field instead. */
+    readonly lines?: readonly string[];
+  };
   /** The fields are those of a signature in the journal. */
   readonly signatures: readonly (Readonly<
     Record<'approver' | 'publicKey' | 'keySha256' | 'signature' | 'statementSha256', string>

@@ -1,12 +1,20 @@
 /** Gives each object of the old device exactly one line, which says what all stages of a saved plan do with it. */
 
+import { count, quantity } from '../encoding/quantities.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
-import { type MigrationPlan, objectType, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
+import {
+  type MigrationPlan,
+  mayExpose,
+  objectType,
+  promisedItems,
+  type SavedStage,
+  sizeOf,
+} from '../plan-model/migration-plan.ts';
 import type { PlanItem } from '../plan-model/model.ts';
-import { verbsOf } from '../plan-model/work.ts';
+import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { isConverting, isReplacing } from '../playbook/stages.ts';
 import { labelOf, withoutOwnName } from './page.ts';
 
@@ -30,7 +38,7 @@ interface Words {
   readonly noun?: string;
 }
 
-export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: MigrationPlan['head']): Words {
+function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: MigrationPlan['head']): Words {
   const successor = `cannot leave ${from}. Each gets a successor on ${to}, which is a new and different key.`;
   const known: Readonly<Partial<Record<string, Words>>> = {
     escrow: {
@@ -64,6 +72,15 @@ export function wordsOf({ name, input, plan, device }: SavedStage, { from, to }:
   };
   const { will, not } = verbsOf(plan.head);
   return known[name] ?? { all: `will ${will} (${plan.head.title}).`, one: not };
+}
+
+/** For the page of a plan, and for the text that its approvers sign. */
+export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): string {
+  const renamed = promisedItems(stage).filter(({ source }) => source.kind === 'key' && source.newName).length;
+  const { all, noun = nounOf(stage.plan.head) } = wordsOf(stage, head);
+  const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
+  const plaintext = mayExpose(stage) ? ' This stage uses plaintext on the operator’s computer.' : '';
+  return `${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}`;
 }
 
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;

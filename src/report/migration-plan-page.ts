@@ -9,14 +9,14 @@ import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { finalSentences, notableDifferences } from '../plan/forecast/highlights.ts';
 import { wavesOf } from '../plan/selection/read-key-list.ts';
-import { type MigrationPlan, mayExpose, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
+import { type MigrationPlan, mayExpose, type SavedStage, sizeOf } from '../plan-model/migration-plan.ts';
 import { mechanismSentences } from '../plan-model/model.ts';
 import { EXPOSED, nounOf } from '../plan-model/work.ts';
 import { backingOut } from './backing-out.ts';
 import { simulatedNote } from './html.ts';
 import { PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { type Fate, type ObjectLine, objectLines, wordsOf } from './migration-plan-lines.ts';
+import { type Fate, type ObjectLine, objectLines, stageInWords } from './migration-plan-lines.ts';
 import { bullets, facts, pageLines, signatureLines, table } from './page.ts';
 import { stepsOf } from './plan-page.ts';
 import { waveTable } from './wave-table.ts';
@@ -42,16 +42,8 @@ const countOf = (lines: readonly ObjectLine[], result: Result): number =>
 /** The first sheet has room for this many reasons of each kind. The rows have all of them. */
 const REASONS = 4;
 
-const sizeOf = (stage: SavedStage): number => stage.oldKeys?.length ?? promisedItems(stage).length;
-
 function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): Markup {
-  const sentences = working.map((stage) => {
-    const renamed = promisedItems(stage).filter(({ source }) => source.kind === 'key' && source.newName).length;
-    const { all, noun = nounOf(stage.plan.head) } = wordsOf(stage, head);
-    const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
-    const plaintext = mayExpose(stage) ? ' This stage uses plaintext on the operator’s computer.' : '';
-    return html`<li>${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}</li>`;
-  });
+  const sentences = working.map((stage) => html`<li>${stageInWords(stage, head)}</li>`);
   return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}${working.length > 1 ? ', in these stages' : ''}.</p>
 ${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sentences}</ol>`}
 <p>No key on ${head.from} is switched off or destroyed. That is a later decision, which this plan does not cover.</p>`;
