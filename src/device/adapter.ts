@@ -252,9 +252,9 @@ export interface Finding {
    * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
    * weak-mechanism: the key could move if the operator allowed this mechanism. unproven-mechanism: a device lists the
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
-   * exist.
+   * exist. refused-type: the target takes no key of this type.
    */
-  readonly cause?: 'lost-certificates' | 'weak-mechanism' | 'unproven-mechanism' | 'missing-folder';
+  readonly cause?: 'lost-certificates' | 'weak-mechanism' | 'unproven-mechanism' | 'missing-folder' | 'refused-type';
   /**
    * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
    * plan may have tried already.

@@ -266,6 +266,8 @@ export interface KeyRecord {
    * condition on keys may then have left it out by mistake.
    */
   readonly isUnclear?: true;
+  /** True if its type keeps an extractable key from moving. Plans do not store this. */
+  readonly hasRefusedType?: true;
   /** True for the credentials of the device itself, such as an authentication key. No migration has to move them. */
   readonly isLogin?: true;
   /** True for an object of the inventory that is the certificate of a private key. It counts with that key. */

@@ -14,7 +14,7 @@ import type { PlanDevice, PlanHead, PlanItem } from './model.ts';
 
 /** For commands that list all keys of a device. Keeps what plans leave out. */
 export const listedRecord = (record: KeyRecord): KeyRecord =>
-  record.isUnclear === true ? record : compactRecord(record, record.handle);
+  record.isUnclear || record.hasRefusedType ? record : compactRecord(record, record.handle);
 
 /**
  * Changes an item that was just read from a file or a journal, so that it shares the texts of its key with all other

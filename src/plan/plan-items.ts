@@ -114,7 +114,9 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   };
   const { gate, trust, isTrustOpen, unused, refutes, isUnproven, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  const cause = draft.blocks.find((finding) => finding.cause !== undefined)?.cause;
+  const causes = draft.blocks.flatMap((finding) => finding.cause ?? []);
+  // No input lifts the refusal of a type, so that cause comes first.
+  const cause = causes.find((each) => each === 'refused-type') ?? causes[0];
   Object.assign(
     item,
     action === 'block' && cause && { cause },

@@ -13,7 +13,6 @@ import { Gate } from '../../gate/gate.ts';
 import { HMAC_TYPE, hasHmacType } from '../../keys/allowed-losses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
-import { isOfRefusedType, TAKES_NO_TRIPLE_DES } from '../../keys/refused-types.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -135,13 +134,14 @@ function withTypeRefusal(
   if (!key.exportable || key.type !== 'des3' || key.attributes.decrypt !== true) return key;
   const arrival = ledger.find(key)?.arrival;
   // Once the successor exists, a plan stops at its name, and no longer tries the type.
-  const reasons = [...routes].map(([{ settings, description }, { planned }]) =>
+  const choices = [...routes].map(([{ settings, description }, { planned }]) =>
     arrival?.kind === 'successor' && arrival.locator.serial === description.serial
-      ? `${settings.name} ${TAKES_NO_TRIPLE_DES}`
-      : planned.of(key)?.reason,
+      ? { reason: `has an AES successor on ${settings.name}`, refusesType: true }
+      : planned.of(key),
   );
-  const [reason] = reasons;
-  return reason !== undefined && reasons.every(isOfRefusedType) ? { ...key, exportable: false, reason } : key;
+  const [first] = choices;
+  if (first === undefined || !choices.every((choice) => choice?.refusesType)) return key;
+  return { ...key, exportable: false, reason: first.reason, hasRefusedType: true };
 }
 
 const awaitsSuccessor = ({ record, route }: SurveyedKey, ledger: Ledger): boolean =>

@@ -7,7 +7,6 @@
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../device/adapter.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../keys/key-record.ts';
-import { isOfRefusedType } from '../../keys/refused-types.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { ShippedName } from '../../playbook/shipped.ts';
@@ -33,6 +32,8 @@ export interface Choice {
   readonly to?: string;
   /** The name of the playbook that moves or replaces the key, or the vendor's command that copies it. */
   readonly by?: string;
+  /** True if the destination takes no key of this type. */
+  readonly refusesType?: true;
 }
 
 export interface SurveyedKey extends Choice {
@@ -86,7 +87,7 @@ export function replacingStage({
   attributes,
   exportable,
   isLogin,
-  reason,
+  hasRefusedType,
   versions,
   versionOf,
 }: KeyRecord): 'replace' | 'replace-pairs' | undefined {
@@ -94,7 +95,7 @@ export function replacingStage({
   // A device can forbid the export of private keys that are marked as extractable.
   // A hidden version moves once it is shown.
   const isHeldByDevice = keyClass === 'private' && versions === undefined && versionOf === undefined;
-  const isHeldByType = keyClass === 'secret' && decrypt === true && isOfRefusedType(reason);
+  const isHeldByType = keyClass === 'secret' && decrypt === true && hasRefusedType;
   if (exportable || isLogin || (extractable === true && !isHeldByDevice && !isHeldByType)) return undefined;
   if (keyClass === 'secret') return 'replace';
   return keyClass === 'private' && (sign || decrypt || unwrap || derive) ? 'replace-pairs' : undefined;

@@ -4,7 +4,6 @@
  */
 import type { NamedCurve } from '../../../keys/key-record.ts';
 import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS } from '../../../keys/key-types.ts';
-import { UNMOVABLE_TYPE } from '../../../keys/refused-types.ts';
 import { CKK, CKM } from '../module/constants.ts';
 
 interface Algorithm {
@@ -80,7 +79,7 @@ export function whyUnmovable(algorithm: string | undefined): string | null {
   if (mechanismOfAlgorithm(algorithm) !== undefined) return null;
   return algorithm === undefined
     ? 'has a type that keyferry does not know'
-    : `has the type ${algorithm}, ${UNMOVABLE_TYPE}`;
+    : `has the type ${algorithm}, which keyferry cannot move`;
 }
 
 export const HMAC_ALGORITHMS: readonly string[] = Object.keys(ALGORITHMS).filter((name) => name.startsWith('hmac-sha'));

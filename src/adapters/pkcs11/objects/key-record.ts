@@ -54,6 +54,13 @@ function hasTrustedKey(token: Token): Promise<boolean> {
   return isThere;
 }
 
+const hasRefusedType = ({ type, algorithm, attributes, unread }: KeyFacts): boolean =>
+  type === 'other' &&
+  algorithm !== undefined &&
+  whyUnmovable(algorithm) !== null &&
+  attributes.extractable === true &&
+  unread === undefined;
+
 async function borrowedLabel(token: Token, facts: KeyFacts): Promise<string | undefined> {
   if (facts.class !== 'private' || facts.label !== '' || facts.id === '') return undefined;
   return await certificateLabelOf(token, facts.id);
@@ -90,6 +97,7 @@ export async function recordOf(
     ...(facts.traits === undefined ? {} : { traits: facts.traits }),
     ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
     ...(token.canSwitchOff === false && { isOnFixedDevice: true }),
+    ...(hasRefusedType(facts) && { hasRefusedType: true }),
     exportable: reason === null,
     reason,
   };

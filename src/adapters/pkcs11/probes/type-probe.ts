@@ -4,7 +4,6 @@ import { block, note } from '../../../device/kit/action.ts';
 import { allowing } from '../../../device/kit/lost-restrictions.ts';
 import { HMAC_TYPE, hasHmacType, losesHmacType } from '../../../keys/allowed-losses.ts';
 import type { KeyRecord } from '../../../keys/key-record.ts';
-import { TAKES_NO_TRIPLE_DES } from '../../../keys/refused-types.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import { provenRefusal } from '../module/optional-calls.ts';
@@ -39,8 +38,10 @@ export async function lacksHmacType(token: Token, key: KeyRecord | undefined): P
 
 /** Throws CryptokiError. */
 export async function typeFindings(token: Token, key: KeyRecord, allowLost?: string): Promise<readonly Finding[]> {
-  if (key.type === 'des3')
-    return (await refusesType(token, key, 'aes')) ? [block(`${token.name} ${TAKES_NO_TRIPLE_DES}`)] : [];
+  if (key.type === 'des3') {
+    const reason = `${token.name} takes no triple-DES keys (C_UnwrapKey), so the key needs an AES successor`;
+    return (await refusesType(token, key, 'aes')) ? [{ level: 'block', reason, cause: 'refused-type' }] : [];
+  }
   const generic = 'a generic secret, which computes the same HMAC and allows other hashes too';
   if (losesHmacType(key, allowLost)) return [note(`arrives as ${generic}, as allow-lost permits`)];
   if (!(await lacksHmacType(token, key))) return [];
