@@ -156,6 +156,8 @@ export interface LeftWrappingKey {
   readonly locator: Locator;
   /** The arguments of `keyferry` that delete the key, or null if no playbook of keyferry can. */
   readonly command: string | null;
+  /** Without `command`: the arguments that look for the key after the vendor's tool has deleted it. */
+  readonly search?: string;
 }
 
 /** The model and firmware that a device reported when a process began to work on the run. */

@@ -201,7 +201,10 @@ class RunFacts {
     const { inventory } = plan;
     const device = plan.devices.find(({ serial }) => serial === inventory?.serial);
     if (inventory === undefined || device === undefined || !this.#countsKeys(device)) return;
-    const known = this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
+    // A deletion on the old device alone does not know the target, which suggested commands need.
+    const isAlone = plan.devices.length === 1 && workOf(plan).kind === 'destroy';
+    const earlier = isAlone ? this.#ledger.devices.get(device.serial)?.by : undefined;
+    const known = this.#ledger.noteDevice(device, earlier ?? this.#by, this.#isLeaving(device));
     known.counted = newer(known.counted, { by: this.#by, at: this.#plannedAt, keys: inventory.keys });
   }
 

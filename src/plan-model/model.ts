@@ -236,7 +236,12 @@ export interface PlanHead {
    * How many keys the source device had, without public keys. Absent for plans over files, and in plans of earlier
    * releases.
    */
-  readonly inventory?: { readonly serial: string; readonly keys: number };
+  readonly inventory?: {
+    readonly serial: string;
+    readonly keys: number;
+    /** True if the playbook has the inputs `label` and `id`, and the device has listed no key with both. */
+    readonly lacksNamedKey?: true | undefined;
+  };
   /**
    * Where the playbook was read. The digest covers the playbook itself and not this field. Absent in plans of earlier
    * releases.

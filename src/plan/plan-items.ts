@@ -13,7 +13,7 @@ import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter } from './forecast/differences.ts';
 import type { Pin } from './saved/pin.ts';
-import { leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
+import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
 import { reasonsToSkip } from './selection/stage-files.ts';
@@ -206,7 +206,10 @@ async function keyCandidates(
   const named = await withOwnIds(await withNamedSuccessors(candidates, context), context, { present, pin });
   return {
     blocks,
-    inventory: serial === undefined ? undefined : { serial, keys: names.length },
+    inventory:
+      serial === undefined
+        ? undefined
+        : { serial, keys: names.length, ...(lacksNamedKey({ keys, over, inputs }) && { lacksNamedKey: true }) },
     leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
     present,
     candidates: withDistinctNames(named, context),

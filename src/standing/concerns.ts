@@ -6,7 +6,7 @@
 import { currentApprovals, isUnsigned } from '../approvals/state.ts';
 import { dayOf, keys, time } from '../encoding/quantities.ts';
 import { DAY_MS } from '../gate/waiting-time.ts';
-import { labelText, shownName } from '../keys/key-record.ts';
+import { type Locator, labelText, shownName } from '../keys/key-record.ts';
 import { OBJECT_NOUNS } from '../keys/other-object.ts';
 import type { Opener } from '../ledger/folders.ts';
 import { type Ledger, manifestsIn, type ReadDevice } from '../ledger/ledger.ts';
@@ -46,7 +46,7 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
     ...ledger.oldDevices.flatMap((device) => unseenObjects(device, places)),
     ...groupsOf(at('packed'), ledger).map(packedKeys),
     ...ledger.folders.openHandovers.map(openHandover),
-    ...runs.records.flatMap((record) => leftWrappingKeys(record, ledger)),
+    ...runs.records.flatMap((record) => leftWrappingKeys(record, runs)),
   ];
 }
 
@@ -171,14 +171,27 @@ function unseenObjects({ device, by, listed }: ReadDevice, { objects }: Places):
     );
 }
 
-function leftWrappingKeys({ run, wrappingKeys }: RunRecord, ledger: Ledger): readonly Concern[] {
-  const existing = wrappingKeys.filter((key) => ledger.find(key)?.destroyed === undefined);
-  return [...groupBy(existing, ({ device }) => device)].map(([device, all]) => ({
-    text: `Run ${run} has left ${keys(all.length, 'wrapping key')} on ${device}, and no later run has deleted ${form(all, 'it', 'them')}.`,
-    keys: [...new Set(all.map(({ locator }) => labelText(locator.label) ?? locator.label))],
-    command: all[0]?.command ?? null,
-    turn: 'last',
-  }));
+/** A plan that has looked for such a key in vain ends the concern, because the vendor's tool leaves no record. */
+function leftWrappingKeys({ run, wrappingKeys, startedAt }: RunRecord, known: KnownRuns): readonly Concern[] {
+  const labelOf = ({ label }: Locator): string => labelText(label) ?? label;
+  const isAbsent = (key: Locator): boolean =>
+    known.records.some(({ plan: { inventory, inputs, createdAt } }) => {
+      const isAboutKey = inventory?.serial === key.serial && inputs.label === labelOf(key) && inputs.id === key.id;
+      return isAboutKey && inventory.lacksNamedKey && Date.parse(createdAt) > startedAt;
+    });
+  const existing = wrappingKeys.filter((key) => !known.ledger.find(key)?.destroyed && !isAbsent(key.locator));
+  return [...groupBy(existing, ({ device }) => device)].map(([device, all]) => {
+    const { command = null, search = null } = all[0] ?? {};
+    const them = form(all, 'it', 'them');
+    const way =
+      search === null ? '' : ` Delete ${them} with the vendor's tool, and then let keyferry look for ${them}.`;
+    return {
+      text: `Run ${run} has left ${keys(all.length, 'wrapping key')} on ${device}, and no later run has deleted ${them}.${way}`,
+      keys: [...new Set(all.map(({ locator }) => labelOf(locator)))],
+      command: command ?? search,
+      turn: command === null ? 'never' : 'last',
+    };
+  });
 }
 
 const openHandover = (handover: Opener & { readonly isUnpacked: boolean }): Concern => ({

@@ -14,6 +14,7 @@ import { nextOfPlaybooks } from './next-command.ts';
 import { isChosen } from './open-objects.ts';
 import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
 import { endOfWaitingTime, stepsInForce } from './retirement.ts';
+import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
 import { editedSentence, isEditedSince } from './verdicts.ts';
@@ -103,7 +104,7 @@ export function overviewOf(runs: KnownRuns): Overview {
       [...keySentences({ places, total, counts, waitingTimeEnds, standing }, days), ...fileSentences(runs.ledger)].join(
         ' ',
       ) || 'No run has moved a key yet.',
-    knowledge: knowledgeOf(runs.ledger),
+    knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
     concerns,
     next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,
     standing,
@@ -180,6 +181,12 @@ function fileSentences({ files }: Ledger): readonly string[] {
   const sentence = (many: number, of: number, what: string): readonly string[] =>
     of === 0 ? [] : [`${count(many)} of ${keys(of, 'file')} ${many === 1 ? 'is' : 'are'} ${what}.`];
   return [...sentence(inPlace, data.length, 're-encrypted and in place'), ...sentence(done, others.length, 'done')];
+}
+
+/** Another login may still see the key, so people must know what the end of its concern rests on. */
+function absenceIn({ run, plan: { inventory, inputs, devices } }: RunRecord): readonly string[] {
+  const device = devices.find(({ serial }) => serial === inventory?.serial)?.name;
+  return inventory?.lacksNamedKey ? [`The login of run ${run} has seen no key ${inputs.label} on ${device}.`] : [];
 }
 
 function knowledgeOf(ledger: Ledger): readonly string[] {

@@ -122,12 +122,17 @@ describe('the plan', () => {
   });
 });
 
-test.each(['pkcs11', 'yubihsm'])('a wrapping key on %s is named until it is deleted', async (adapter) => {
+async function forgettingFinally(adapter = 'pkcs11') {
   const fixture = new PlaybookFixture();
   const device = (name: string) => `  ${name}: { adapter: ${adapter}, driver: simulated, state: state/${name} }\n`;
   fixture.write('devices.yaml', `devices:\n${device('source')}${device('target')}`);
   fixture.write('mine.yaml', withoutFinally(shipped('to-hsm')));
   await fixture.fill('source', 1, 0);
+  return fixture;
+}
+
+test.each(['pkcs11', 'yubihsm'])('a wrapping key on %s is named until it is deleted', async (adapter) => {
+  const fixture = await forgettingFinally(adapter);
   const { code, stdout } = await fixture.keyferry('run', 'mine.yaml', '--yes');
   expect([code, stdout]).toEqual([
     0,
@@ -138,4 +143,34 @@ test.each(['pkcs11', 'yubihsm'])('a wrapping key on %s is named until it is dele
     await fixture.json(...command.split(' '), '--yes');
   expect((await fixture.keyferry('overview')).stdout).not.toContain('has left');
   expect(JSON.stringify([await fixture.keys('source'), await fixture.keys('target')])).not.toContain('transit_wrap');
+});
+
+const deletionsIn = async (fixture: PlaybookFixture) =>
+  (await fixture.keyferry('overview')).stdout
+    .match(/run delete-wrapping-key .*id=\w*/g)
+    ?.map((line) => line.split(' ')) ?? [];
+
+test('a wrapping key is named after a rollback, until a run has seen that another tool has deleted it', async () => {
+  const fixture = await forgettingFinally();
+  const { run } = await fixture.json('run', 'mine.yaml', '--yes');
+  await fixture.keyferry('rollback', String(run), '--yes');
+  expect(await fixture.json('status')).toMatchObject({ state: 'rolled-back' });
+  const deletions = await deletionsIn(fixture);
+  expect(deletions).toHaveLength(2);
+  for (const command of deletions) {
+    await fixture.json(...command, '--yes', '--home', 'other-tool');
+    await fixture.json(...command, '--yes');
+  }
+  const { stdout } = await fixture.keyferry('overview');
+  expect(stdout).not.toContain('has left');
+  expect(stdout).toMatch(/has seen no key transit_wrap on target.*keyferry check source target/s);
+});
+
+test('a key that the deletion leaves out for its other uses does not count as absent', async () => {
+  const fixture = await forgettingFinally();
+  const [key] = (await fixture.json('keys', 'source')).keys as { label: string; id: string }[];
+  const inputs = ['-i', `label=${key?.label}`, '-i', `id=${key?.id}`];
+  const result = await fixture.json('run', 'delete-wrapping-key', '--device', 'holder=source', ...inputs, '--yes');
+  expect(result.summary).toMatchObject({ total: 0 });
+  expect((await fixture.keyferry('overview')).stdout).not.toContain('has seen no key');
 });

@@ -55,9 +55,11 @@ export async function prune(shell: Shell, options: CommonOptions & PruneOptions)
       !hasOpenSignatures(record),
   );
   const { neededRuns } = await ledgerIn(options.home);
-  const needed = over.filter(({ run }) => neededRuns.has(run)).length;
+  const isNeeded = ({ run, record }: ListedRun): boolean =>
+    neededRuns.has(run) || record?.wrappingKeys.length !== 0 || record.plan.inventory?.lacksNamedKey === true;
+  const needed = over.filter(isNeeded).length;
   const old = over
-    .filter(({ run }) => !neededRuns.has(run))
+    .filter((run) => !isNeeded(run))
     .slice(options.keep)
     .map(({ run }) => run);
   if (old.length > 0 && !options.yes) await confirm(shell.io, `Delete the records of ${old.length} runs?`);

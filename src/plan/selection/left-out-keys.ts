@@ -37,6 +37,13 @@ export function leftOutWarnings(choice: KeyChoice): readonly string[] {
   return [fact + publicHalves(keys, leftOut) + nearMisses(choice) + labels, ...unclear];
 }
 
+/** An empty selection shows no absence, because `where` can have further conditions. */
+export function lacksNamedKey({ keys, over, inputs }: Pick<KeyChoice, 'keys' | 'over' | 'inputs'>): boolean {
+  const { label, id } = inputs;
+  if (over.isObjects || typeof label !== 'string' || typeof id !== 'string') return false;
+  return !keys.some(({ record, isUnclear }) => isUnclear || (record.label === label && record.id === id));
+}
+
 /** Counts the keys that only the default of the input `prefix` keeps out of the plan. */
 export function leftOutByDefault({ keys, over, playbook, inputs }: KeyChoice): number {
   const { where } = over;

@@ -19,10 +19,11 @@ export async function reportTransportKeys(run: Run): Promise<void> {
   for (const key of await createdTransportKeys(run)) {
     const state = await stateOf(run, key);
     if (state === 'deleted') continue;
-    const command = state === 'has-other-uses' ? null : deletionCommand(run, key);
-    const way = command === null ? "the vendor's tool" : `keyferry ${command}`;
+    const command = deletionCommand(run, key);
+    const remedy = state === 'has-other-uses' ? { command: null, search: command } : { command };
+    const way = remedy.command === null ? "the vendor's tool" : `keyferry ${command}`;
     const reason = `a wrapping key that the playbook has not deleted; delete it with ${way}`;
-    run.leftovers.add(key.device, describeObject(key), reason, { locator: key.locator, command });
+    run.leftovers.add(key.device, describeObject(key), reason, { locator: key.locator, ...remedy });
   }
 }
 
