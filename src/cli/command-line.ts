@@ -4,7 +4,7 @@
  */
 import { join, resolve } from 'node:path';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { capitalised } from '../encoding/wording.ts';
 import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -57,7 +57,7 @@ const FOREIGN_WORDS: readonly (readonly [RegExp, string])[] = [
 
 function intendedCommand(word: string): string | undefined {
   if (/\.ya?ml$/.test(word) || packagedPlaybooks().includes(word))
-    return `To see what this playbook would do: keyferry plan ${quoted(word)}`;
+    return `To see what this playbook would do: keyferry plan ${quotedPath(word)}`;
   return FOREIGN_WORDS.find(([words]) => words.test(word))?.[1];
 }
 

@@ -1,7 +1,7 @@
 /** The context that every command gets, and the options that all commands share. */
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
-import { quoted } from '../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
@@ -135,7 +135,8 @@ export function carriedBy(command: Command): string {
 
 /** Returns the value of `CommonOptions.carried` for these paths. */
 export const carriedOptions = ({ devices, home }: { readonly devices?: string; readonly home?: string }): string =>
-  (devices === undefined ? '' : ` -d ${quoted(devices)}`) + (home === undefined ? '' : ` --home ${quoted(home)}`);
+  (devices === undefined ? '' : ` -d ${quotedPath(devices)}`) +
+  (home === undefined ? '' : ` --home ${quotedPath(home)}`);
 
 /** For options that can be repeated: collects their values. */
 export const listed = (text: string, earlier: readonly string[]): readonly string[] => [...earlier, text];

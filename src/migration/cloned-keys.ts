@@ -5,7 +5,7 @@
 
 import { relative } from 'node:path';
 import { keys as counted } from '../encoding/quantities.ts';
-import { quoted } from '../encoding/shell-word.ts';
+import { quotedPath } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { shownName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
@@ -28,7 +28,7 @@ export function cloningNotes(migration: Migration, keys: readonly SurveyedKey[])
 }
 
 function replacingCommand({ from, to, keys }: Migration, stage: 'replace' | 'replace-pairs'): string {
-  const list = keys === undefined ? '' : ` --keys ${quoted(relative('.', keys))}`;
+  const list = keys === undefined ? '' : ` --keys ${quotedPath(relative('.', keys))}`;
   // The folder for the CSRs must exist, and `migrate` creates its own only for a stage.
   const folder = stage === 'replace-pairs' ? ' -i folder=./' : '';
   return `keyferry run ${STAGES[stage].playbook} --device source=${from} --device target=${to} -i prefix=${folder}${list}`;

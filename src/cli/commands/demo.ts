@@ -3,6 +3,7 @@
  * screen of 60 lines, and shows the command for each step. The folder stays, so that the user can explore it.
  */
 
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { checkJson } from '../../migration/check/check-report.ts';
 import type { MigrationDocument, RunDocument, StageDocument } from '../../report/documents.ts';
@@ -20,7 +21,7 @@ import {
 import { DemoStop, showDryRun, showFirstTask, showMigrate } from '../demo/demo-migrate.ts';
 import { showCheck, showEvidence, verifyKeys } from '../demo/demo-proofs.ts';
 import { Guide } from '../demo/guide.ts';
-import { type CommonOptions, quoted, type Shell } from '../shell.ts';
+import type { CommonOptions, Shell } from '../shell.ts';
 import { commandName } from '../terminal/printed-commands.ts';
 import { canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
@@ -143,6 +144,6 @@ async function suggestCommands({ shell, guide, dir }: Demo, playbook: string): P
   // `npm run demo` works even if the command `keyferry` is not installed. The suggested commands need it, and `npm
   // link` installs it.
   if (shell.io.env.npm_lifecycle_event === 'demo') await guide.command('npm link');
-  await guide.command(`cd ${quoted(dir)} && ${commandName(shell.io)} overview`);
+  await guide.command(`cd ${quotedPath(dir)} && ${commandName(shell.io)} overview`);
   await guide.keyferry(`help ${playbook}`);
 }

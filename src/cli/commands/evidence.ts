@@ -202,7 +202,7 @@ async function readPrivateKey(
       'file-unreadable',
       `The private key in ${path} has the form of ssh-keygen, which cannot be read.`,
       {
-        hint: `Write a copy in another form: cp ${path} ${path}.pem && ssh-keygen -p -m PKCS8 -f ${path}.pem`,
+        hint: `Write a copy in another form: cp ${quotedPath(path)} ${quotedPath(path)}.pem && ssh-keygen -p -m PKCS8 -f ${quotedPath(path)}.pem`,
       },
     );
   let secret: Secret | undefined;

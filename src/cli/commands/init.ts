@@ -2,7 +2,7 @@
  * The command `init`: writes a devices file, a playbook and migration.yaml, as a start for the operator's own files.
  * It never overwrites a file.
  */
-import { quoted } from '../../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../../encoding/shell-word.ts';
 import {
   adapterMeantBy,
   DEVICES_FILE,
@@ -32,7 +32,7 @@ const GUIDE = `You work with two files:
 export async function init(shell: Shell, dir: string, options: InitOptions): Promise<number> {
   const { host = {} } = options;
   const files = await writeChosen(shell, dir, { ...options, ...(await withFullNames(shell, options)) });
-  const inDir = dir === '.' ? [] : [`cd ${quoted(dir)}`];
+  const inDir = dir === '.' ? [] : [`cd ${quotedPath(dir)}`];
   const logins = [...new Set(Object.values(host))].map((each) => `ssh ${quoted(each)} keyferry --version`);
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
   // plan, which somebody must read before a run.

@@ -3,6 +3,7 @@
 import { appendFile } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
 import { quantity } from '../../encoding/quantities.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import { namedDevice } from '../../session/devices/open-devices.ts';
 import { readDevices } from '../../session/project/read-devices.ts';
@@ -57,9 +58,9 @@ export function demoIn(dir: string, shell: Shell, guide: Guide, { json, retryPin
 }
 
 export async function createFolder({ guide, dir }: Demo, { from, to }: StarterDemo): Promise<void> {
-  await guide.keyferry(`init ${quoted(dir)} --from ${from} --to ${to}`);
+  await guide.keyferry(`init ${quotedPath(dir)} --from ${from} --to ${to}`);
   await writeStarter(dir, { from, to });
-  await guide.command(`cd ${quoted(dir)}`);
+  await guide.command(`cd ${quotedPath(dir)}`);
 }
 
 export async function createKeys({ shell, guide, options }: Demo, keys: StarterDemo['keys']): Promise<void> {

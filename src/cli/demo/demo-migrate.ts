@@ -3,6 +3,7 @@
  * demo expects, the demo stops and shows the whole result.
  */
 
+import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type MigrateOptions, type MigrationCallbacks, migrate } from '../../migration/migrate.ts';
 import type { MigrationResult } from '../../migration/result.ts';
@@ -10,7 +11,6 @@ import type { MigrationDocument } from '../../report/documents.ts';
 import { MIGRATION_FILE } from '../../session/project/starter.ts';
 import type { Follow } from '../../session/runs/start-run.ts';
 import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
-import { quoted } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { INTERRUPTED, type Interruptible } from '../terminal/interrupts.ts';
 import { commandName } from '../terminal/printed-commands.ts';
@@ -126,7 +126,7 @@ async function stopAt({ shell, dir, options }: Demo, result: RunResult): Promise
   const view = runView(screen, await progressDisplay(shell.io, true), options.json);
   await view.finished(result, { isStage: true });
   if (!options.json) {
-    const command = `cd ${quoted(dir)} && ${commandName(shell.io)} migrate`;
+    const command = `cd ${quotedPath(dir)} && ${commandName(shell.io)} migrate`;
     await screen.text(`The demo has stopped before its end. To go on by hand:\n  ${escapeControls(command)}\n`);
   }
   throw new DemoStop(shell.interrupts.hasSignalledRun() ? INTERRUPTED : result.exitCode);

@@ -1,7 +1,7 @@
 /** Says what a rehearsal shows and what it cannot know: on the screen, and in the folder itself. */
 
 import { duration, quantity } from '../../encoding/quantities.ts';
-import { quoted } from '../../encoding/shell-word.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
 import {
   REHEARSAL_LIMITS,
   type Rehearsal,
@@ -37,7 +37,7 @@ export const rehearsalView = (screen: Screen, isJson: boolean) => ({
       await screen.result(`Playbooks copied from this folder: ${escapeControls(playbooks.join(', '))}`);
     for (const line of migration === undefined ? [] : migrationLines(migration))
       await screen.result(escapeControls(line));
-    await screen.text(`Next:\n  cd ${quoted(dir)}\n  keyferry ${escapeControls(next)}\n`);
+    await screen.text(`Next:\n  cd ${quotedPath(dir)}\n  keyferry ${escapeControls(next)}\n`);
   },
 });
 
@@ -70,7 +70,7 @@ export const trialsView = (screen: Screen, isJson: boolean) => ({
     const verdict = problems.length === 0 ? 'every key is where it should be' : quantity(problems.length, 'problem');
     await screen.result(`${name}: ${duration(seconds)}, ${verdict}`);
     for (const problem of problems.slice(0, SHOWN)) await screen.result(`  ${escapeControls(problem)}`);
-    if (dir !== null) await screen.text(`  Look: cd ${quoted(dir)} && keyferry status --items\n`);
+    if (dir !== null) await screen.text(`  Look: cd ${quotedPath(dir)} && keyferry status --items\n`);
   },
   async finished(trials: readonly Trial[]): Promise<void> {
     if (isJson) return await screen.json({ limits: REHEARSAL_LIMITS, trials });

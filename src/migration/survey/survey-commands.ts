@@ -2,7 +2,7 @@
  * Writes the command that plans the next step for each group of surveyed keys, with the device names of this folder, to
  * be copied.
  */
-import { quoted } from '../../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../../encoding/shell-word.ts';
 import { labelBeginnings } from '../../plan/selection/left-out-keys.ts';
 import type { InputSpec, Playbook } from '../../playbook/model.ts';
 import { STAGES } from '../../playbook/stages.ts';
@@ -77,7 +77,7 @@ async function commandFor(
     const value = name === 'prefix' ? prefixFor(labels, spec, isMixed) : valueFor(name, spec);
     return value === undefined ? [] : [`-i ${quoted(`${name}=${value}`)}`];
   });
-  return ['plan', file, ...devices, ...inputs].join(' ');
+  return ['plan', quotedPath(file), ...devices, ...inputs].join(' ');
 }
 
 /** Playbooks for files have no `from`. The device with their old keys is always called `source`. */
