@@ -83,3 +83,25 @@ test('operator, approvers and auditors read of an unanswered CSR, and a statemen
     expect(timeAfter('UTC to')).toBeGreaterThanOrEqual(signed);
   });
 });
+
+test('the signers of a plan read its stages in short lines', async () => {
+  const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
+  await fixture.fill('app-', 1);
+  fixture.describe('escrow: spare\napproval: { quorum: 2 }');
+  expect((await fixture.keyferry('migrate', '--out=-a.plan')).stdout).toContain('approval-request ./-a.plan');
+  const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request', './-a.plan');
+  const text = readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8');
+  expect(text).toContain('- Stage 1: 1 key will be copied to spare for safekeeping. These copies stay exportable.\n');
+  expect(text).not.toMatch(/.{101}/);
+});
+
+test('no suggested path begins with a hyphen, and a CSR keeps its released name', async () => {
+  const fixture = new MigrationFixture();
+  expect((await fixture.keyferry('init', '--yes', '--', '-new')).stdout).toContain('cd ./-new\n');
+  await putPair(fixture, '=1+1', newPair());
+  fixture.describe('inputs: { subject: CN=web }');
+  const { stdout } = await fixture.keyferry('migrate', '--yes', '--home=-state');
+  expect(stdout).toContain('requests/-1-1.csr');
+  expect(stdout).toContain('--home ./-state');
+  expect(stdout).not.toMatch(/\s-(1-1|state)/);
+});

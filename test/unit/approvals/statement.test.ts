@@ -5,6 +5,7 @@ import {
   expiryText,
   hasExpired,
   newRequest,
+  planStatementText,
   statementSha256,
   statementText,
   subjectOf,
@@ -110,4 +111,14 @@ test('long statements are folded, and none of their lines looks like a field', (
   expect(text).toContain('statement:\n- For 4 keys (a, b, c, ...), Anna says:');
   expect(text).not.toMatch(/.{101}/);
   expect(text.match(/^keys:/gm)).toHaveLength(1);
+});
+
+test('a request for a whole plan is signed with its stored lines, and an earlier one with its fields', () => {
+  const textFor = (about: typeof ABOUT & { lines?: string[] }) =>
+    planStatementText('ab', 'anna', { nonce: '01', expiresAt: 0, about });
+  const head = 'keyferry-plan-approval-v1\nplan: ab\napprover: anna\nnonce: 01\nexpires: 1970-01-01T00:00:00Z\n';
+  expect(textFor(ABOUT)).toBe(
+    `${head}action: cluster.unwrap-key\nplaybooks: a-to-b\ndevices: lab\nwork: 3 of 4 will move\n`,
+  );
+  expect(textFor({ ...ABOUT, lines: ['statement:', '- Yes.'] })).toBe(`${head}statement:\n- Yes.\n`);
 });

@@ -206,7 +206,9 @@ describe('key pairs in FIPS mode', () => {
     const refusedTemplates = [{ keyType: CKK.DES3, refusal: CKR.ATTRIBUTE_VALUE_INVALID }];
     const { device } = await openCluster({ personality: { mechanisms, refusedTemplates } });
     expect((await device.describe()).capabilities.onlyDecryptsTripleDes).toBe(true);
-    expect(await arrival(device, { type: 'des3', bits: 192 })).toEqual(only('block', 'needs an AES successor'));
+    expect(await arrival(device, { type: 'des3', bits: 192 })).toEqual([
+      { level: 'block', cause: 'refused-type', reason: expect.stringContaining('needs an AES successor') },
+    ]);
   });
 
   test('a failure of OAEP stays an error', async () => {
