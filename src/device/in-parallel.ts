@@ -10,6 +10,11 @@ const LOOK_AHEAD = 4;
 /** Simulated devices answer without a turn of the event loop, and Ctrl-C needs one. */
 const ITEMS_PER_TURN = 64;
 
+/** Call this for each item of a long loop that may never wait. */
+export async function giveWay(index: number): Promise<void> {
+  if (index % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await new Promise(setImmediate);
+}
+
 /**
  * Returns the number of keys that keeps all sessions of these devices busy. A device queues the calls above its own.
  */

@@ -9,9 +9,10 @@ import { readdir, realpath, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { nearest } from '../schema/nearest.ts';
+import { syncToDisk } from './disk-sync.ts';
 import { assertLocalDisk, type Statfs } from './local-disk.ts';
 import { isRunId, NEW_RUN_ID } from './run-id.ts';
-import { createPrivateFolder, fileError, pathExists, syncToDisk } from './write-file.ts';
+import { createPrivateFolder, fileError, pathExists } from './write-file.ts';
 
 const RUNS = 'runs';
 const TARGETS = 'targets';

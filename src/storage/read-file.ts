@@ -2,7 +2,17 @@
  * Reads files that an operator or a playbook names. Only regular files are allowed. Reading a named pipe may wait
  * forever, and a device such as /dev/zero never ends. Both would block the event loop, and then not even Ctrl-C works.
  */
-import { type BigIntStats, closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import {
+  type BigIntStats,
+  closeSync,
+  constants,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  statSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { PEM_LABEL, pemBlock, pemLabelOf } from '../encoding/pem.ts';
 import { contentLines } from '../encoding/text-form.ts';
@@ -17,12 +27,14 @@ export class NotARegularFile extends Error {
 }
 
 /** Returns a file descriptor. Throws errors of the file system, and an error with the code `not a regular file`. */
-export function openRegularFile(path: string): number {
+export const openRegularFile = (path: string): number => openWithSize(path).fd;
+
+function openWithSize(path: string): { readonly fd: number; readonly size: number } {
   // O_NONBLOCK prevents that opening a named pipe waits for a writer.
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   const stats = fstatSync(fd);
   // Folders are allowed here, because the first read fails with the clearer error EISDIR.
-  if (stats.isFile() || stats.isDirectory()) return fd;
+  if (stats.isFile() || stats.isDirectory()) return { fd, size: stats.size };
   closeSync(fd);
   throw new NotARegularFile(`${path} is not a regular file`);
 }
@@ -36,9 +48,9 @@ const MAX_BYTES = 1_048_576;
  * can see that it is too large.
  */
 export function readRegularFile(path: string, maxBytes: number = MAX_BYTES): Buffer {
-  const fd = openRegularFile(path);
+  const { fd, size } = openWithSize(path);
   try {
-    let buffer = Buffer.alloc(Math.min(fstatSync(fd).size, maxBytes) + 1);
+    let buffer = Buffer.alloc(Math.min(size, maxBytes) + 1);
     for (let filled = 0; ; ) {
       const length = readSync(fd, buffer, filled, buffer.length - filled, null);
       filled += length;
@@ -49,6 +61,14 @@ export function readRegularFile(path: string, maxBytes: number = MAX_BYTES): Buf
   } finally {
     closeSync(fd);
   }
+}
+
+/** Like `readRegularFile`, for one of thousands of small files in UTF-8. Returns null if there is no such file. */
+export function textIfThere(path: string): string | null {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return null;
+  // Node.js reads a whole text without a buffer, which is much faster.
+  return stats.isFile() && stats.size <= MAX_BYTES ? readFileSync(path, 'utf8') : readRegularFile(path).toString();
 }
 
 /**

@@ -10,14 +10,16 @@ import {
   closeSync,
   constants,
   existsSync,
+  fchmodSync,
   linkSync,
   lstatSync,
   openSync,
   rmSync,
 } from 'node:fs';
-import { chmod, link, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { chmod, link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { syncFolder, syncToDisk } from './disk-sync.ts';
 import { isAlive, processIdentityOf } from './process-mark.ts';
 import { NotARegularFile } from './read-file.ts';
 
@@ -49,16 +51,17 @@ export async function writeWholeFile(
 ) {
   const { mode = 0o600, temporary = await newTemporaryName(path) } = options;
   try {
-    if (options.replace !== false) await requireReplaceable(path);
+    if (options.replace !== false) requireReplaceable(path);
     const file = await open(temporary, 'wx', mode);
     try {
-      await file.chmod(mode).catch(ignoreFixedMode);
+      setMode(file.fd, mode);
       if (options.isSecret === true) requirePrivate(path, (await file.stat()).mode);
       await file.writeFile(content);
+      await file.sync();
     } finally {
       await file.close();
     }
-    await publishFile(temporary, path, options);
+    await giveName(temporary, path, options);
   } catch (error) {
     if (options.temporary === undefined) await rm(temporary, { force: true });
     throw error;
@@ -71,6 +74,14 @@ export async function writeWholeFile(
  */
 export function ignoreFixedMode(error: unknown): void {
   if (!UNSUPPORTED.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+}
+
+export function setMode(descriptor: number, mode: number): void {
+  try {
+    fchmodSync(descriptor, mode);
+  } catch (error) {
+    ignoreFixedMode(error);
+  }
 }
 
 /** File systems answer with these codes if they lack an operation. */
@@ -87,9 +98,9 @@ function requirePrivate(path: string, mode: number): void {
  * A rename would delete a device such as /dev/null, or a link such as /dev/stdout, and every program of the computer
  * would miss it.
  */
-async function requireReplaceable(path: string): Promise<void> {
-  const stats = await lstat(path).catch(() => null);
-  if (stats === null || stats.isFile() || stats.isDirectory()) return;
+function requireReplaceable(path: string): void {
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined || stats.isFile() || stats.isDirectory()) return;
   throw new NotARegularFile(`${path} is a device or a link, not a regular file`);
 }
 
@@ -198,9 +209,13 @@ const TEMPORARY = /^(\d+)-(\d*)-[0-9a-f]{12}\.tmp$/;
 /** Gives a complete temporary file or folder its final name. When this resolves, the name is on disk too. */
 export async function publishFile(temporary: string, path: string, options: PublishOptions = {}): Promise<void> {
   await syncToDisk(temporary);
+  await giveName(temporary, path, options);
+}
+
+async function giveName(temporary: string, path: string, options: PublishOptions): Promise<void> {
   if (options.replace === false) await renameToUnusedName(temporary, path);
   else await rename(temporary, path);
-  await syncToDisk(dirname(path));
+  await syncFolder(dirname(path));
 }
 
 async function renameToUnusedName(temporary: string, path: string): Promise<void> {
@@ -221,19 +236,6 @@ async function renameToUnusedName(temporary: string, path: string): Promise<void
     return;
   }
   await rm(temporary);
-}
-
-/** Writes a file to disk. For a folder, this makes new and renamed files in it survive a power failure. */
-export async function syncToDisk(path: string): Promise<void> {
-  const file = await open(path, 'r');
-  try {
-    await file.sync();
-  } catch (error) {
-    // Some network file systems cannot sync a folder, and answer with EINVAL. See fsync(2).
-    if ((error as NodeJS.ErrnoException).code !== 'EINVAL' || !(await file.stat()).isDirectory()) throw error;
-  } finally {
-    await file.close();
-  }
 }
 
 /**

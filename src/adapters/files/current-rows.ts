@@ -3,14 +3,14 @@
  * old one or its result. After the commit, applications write files and people delete records. The new manifest of an
  * earlier commit may then be the only place that has an IV, so its rows are not dropped without a reason.
  */
-import { realpath, stat } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { stat } from 'node:fs/promises';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import { type Encryption, isNameOf, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
+import { giveWay } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { labelText } from '../../keys/key-record.ts';
-import { FileNames } from '../../storage/file-names.ts';
+import { FileNames, listedPath } from '../../storage/file-names.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import type { Manifest } from './manifest.ts';
 import { isFile, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
@@ -40,12 +40,9 @@ export async function currentRows(
   devices: OpenDevices,
 ): Promise<CurrentRows> {
   const names = new FileNames();
-  const pathOf = ({ values }: ManifestRow): Promise<string> => {
-    const listed = resolve(dirname(list.path), values.path ?? '');
-    return realpath(names.find(listed)).catch(() => listed);
-  };
+  const pathOf = ({ values }: ManifestRow): string => listedPath(list.path, values.path ?? '', names);
   const earlierRows = new Map<string, ManifestRow>();
-  for (const row of earlier?.manifest.rows ?? []) if (row.problem === null) earlierRows.set(await pathOf(row), row);
+  for (const row of earlier?.manifest.rows ?? []) if (row.problem === null) earlierRows.set(pathOf(row), row);
   const times = { list: (await stat(list.path)).mtimeMs, earlier: earlier ? (await stat(earlier.path)).mtimeMs : 0 };
   const rows = [...list.manifest.rows];
   const changes = new Map<number, Cells>();
@@ -64,8 +61,9 @@ export async function currentRows(
   const unlisted = new Map(earlierRows);
   for (const [index, row] of rows.entries()) {
     if (row.values.path === undefined) continue;
-    const path = await pathOf(row);
+    const path = pathOf(row);
     unlisted.delete(path);
+    await giveWay(index);
     await look(index, path, row.values);
   }
   for (const [path, { values, others }] of unlisted) {

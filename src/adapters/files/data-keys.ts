@@ -3,6 +3,7 @@
  * result is written beside the file and committed later.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
+import { appendFileSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
@@ -146,8 +147,8 @@ async function writeKey(
     devices: run.devices,
   };
   return await writeResult(conversion, async ({ source, size, result }) => {
-    const { buffer, bytesRead } = await source.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
-    const beginning = buffer.subarray(0, bytesRead);
+    const buffer = Buffer.alloc(Math.min(size, HEAD_BYTES));
+    const beginning = buffer.subarray(0, readSync(source.fd, buffer, { position: 0 }));
     const file = await dataKeyFile(run, path, { key: oldKey, iv: old.iv, isWhole: wasWhole, head: beginning, args });
     if (Buffer.compare(file.bytes, old.bytes) !== 0) throw changed(path, 'it has another data key than a moment ago');
     if (file.algorithm !== null && !canChangeTo(file.algorithm, data.mechanism))
@@ -162,8 +163,8 @@ async function writeKey(
       createHash('sha256').update(beginning.subarray(0, rest)),
       createHash('sha256').update(head),
     ];
-    await result.appendFile(head);
-    for await (const piece of piecesFrom(source, rest)) {
+    appendFileSync(result.fd, head);
+    for await (const piece of piecesFrom(source, rest, size)) {
       for (const digest of [read, written]) digest.update(piece);
       await result.appendFile(piece);
     }
@@ -197,9 +198,11 @@ const encryptionOf = ({ locator }: KeyRef, { mechanism, iv }: WrappedKey, aad: s
   aad,
 });
 
-async function* piecesFrom(file: FileHandle, start: number): AsyncGenerator<Uint8Array> {
-  for (let position = start; ; ) {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(PIECE_BYTES), 0, PIECE_BYTES, position);
+/** `writeResult` notices if the file has got another size. */
+async function* piecesFrom(file: FileHandle, start: number, size: number): AsyncGenerator<Uint8Array> {
+  for (let position = start; position < size; ) {
+    const length = Math.min(size - position, PIECE_BYTES);
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, position);
     if (bytesRead === 0) return;
     yield buffer.subarray(0, bytesRead);
     position += bytesRead;

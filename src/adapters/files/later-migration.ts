@@ -10,8 +10,8 @@ import { dirname } from 'node:path';
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import { hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { KeyRef, Locator } from '../../keys/key-record.ts';
+import { syncToDisk } from '../../storage/disk-sync.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { syncToDisk } from '../../storage/write-file.ts';
 import {
   isFile,
   isRewritten,

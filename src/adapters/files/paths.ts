@@ -1,6 +1,5 @@
 /** Looks at files and folders without an error if they are missing. */
-import { constants } from 'node:fs';
-import { access, stat } from 'node:fs/promises';
+import { accessSync, constants, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Finding } from '../../device/adapter.ts';
 import { block } from '../../device/kit/action.ts';
@@ -8,8 +7,8 @@ import { nameProblem } from '../../storage/write-file.ts';
 
 export async function canAccess(path: string, mode: number, kind: 'file' | 'folder'): Promise<boolean> {
   try {
-    await access(path, mode);
-    const stats = await stat(path);
+    accessSync(path, mode);
+    const stats = statSync(path);
     return kind === 'folder' ? stats.isDirectory() : stats.isFile();
   } catch {
     return false;

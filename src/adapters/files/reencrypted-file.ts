@@ -9,12 +9,12 @@
  * or the row is corrected after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until
  * the next commit, the unusable file stays at `a`. later-migration.ts describes a further migration of `a`.
  */
-import { createHash } from 'node:crypto';
-import { type BigIntStats, createReadStream, lstatSync, readFileSync, statSync } from 'node:fs';
+import { createHash, hash } from 'node:crypto';
+import { type BigIntStats, createReadStream, lstatSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { FileMark, ReencryptionRecord, ReencryptionState } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+import { statIfThere, textIfThere } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
 import { failure } from './key-file.ts';
 
@@ -33,8 +33,9 @@ export const playbookFor = ({ isDataKey }: ReencryptionRecord): string =>
 /** Returns null if there is no record. Throws `file-unreadable` if the record is unreadable, damaged or too new. */
 export function readRecord(path: string, file = recordPath(path)): ReencryptionRecord | null {
   try {
-    if (statSync(file, { throwIfNoEntry: false }) === undefined) return null;
-    const record = JSON.parse(readRegularFile(file).toString('utf8')) as ReencryptionRecord;
+    const text = textIfThere(file);
+    if (text === null) return null;
+    const record = JSON.parse(text) as ReencryptionRecord;
     if (record.format > 2) throw failure(`${file} was written by a newer version of keyferry`);
     const isRecord = [1, 2].includes(record.format);
     if (isRecord && typeof record.original === 'object' && typeof record.result === 'object') return record;
@@ -91,7 +92,7 @@ export async function isFile(path: string, mark: FileMark, { isQuick = false } =
   const stats = await statIfThere(path);
   if (stats === null || !stats.isFile() || Number(stats.size) !== mark.size) return false;
   try {
-    if (mark.size <= SMALL_BYTES) return createHash('sha256').update(readFileSync(path)).digest('hex') === mark.sha256;
+    if (mark.size <= SMALL_BYTES) return hash('sha256', readFileSync(path)) === mark.sha256;
     return (isQuick && isSameMark(fileStampOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
@@ -107,10 +108,10 @@ async function digestOfLarge(path: string, stats: BigIntStats): Promise<string |
   const known = DIGESTS.get(before.inode);
   if (known?.version === version) return known.sha256;
   const isSettled = Date.now() - Number(stats.ctimeMs) > TIME_STEP_MS;
-  const hash = createHash('sha256');
-  for await (const piece of createReadStream(path)) hash.update(piece as Buffer);
+  const digest = createHash('sha256');
+  for await (const piece of createReadStream(path)) digest.update(piece as Buffer);
   if (!(await isUntouched(path, before))) return null;
-  const sha256 = hash.digest('hex');
+  const sha256 = digest.digest('hex');
   if (isSettled) DIGESTS.set(before.inode, { version, sha256 });
   return sha256;
 }

@@ -2,7 +2,7 @@
  * Re-encrypts files: an old key decrypts the content on its device, and a new key encrypts it on another device. The
  * content passes through the memory of keyferry's processes in pieces, and never reaches a disk in plaintext.
  */
-import { constants } from 'node:fs';
+import { constants, fstatSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
@@ -11,11 +11,11 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
 import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
+import { syncFolder } from '../../storage/disk-sync.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { extendedAttributes } from './extended-attributes.ts';
-import { syncFolder } from './folder-sync.ts';
 import { finishedMigration, setAside } from './later-migration.ts';
 import {
   fileStampOf,
@@ -140,7 +140,7 @@ export async function writeResult(
     const replaces = finished === null ? await recordInPlace(path) : null;
     const oldPath = finished === null ? await oldFilePath(path) : path;
     const source = await openFile(oldPath, constants.O_RDONLY);
-    const before = await source.stat({ bigint: true });
+    const before = fstatSync(source.fd, { bigint: true });
     const { mtimeMs = 0n } = (await statIfThere(path)) ?? {};
     if (modified !== '' && new Date(Number(mtimeMs)).toISOString() !== modified)
       throw changed(path, 'it was changed after the plan was made');
@@ -149,22 +149,22 @@ export async function writeResult(
     await removeParts(path);
     try {
       const result = await openFile(part, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
-      const requireUnchanged = async (): Promise<void> => {
-        if (!isSameMark(fileStampOf(before), fileStampOf(await source.stat({ bigint: true }))))
+      const requireUnchanged = (): void => {
+        if (!isSameMark(fileStampOf(before), fileStampOf(fstatSync(source.fd, { bigint: true }))))
           throw changed(path, 'it changed while it was read');
       };
       const written = await write({ source, sourcePath: oldPath, size: Number(before.size), result }).catch(
-        async (error: unknown) => {
+        (error: unknown) => {
           // Pieces of two versions of a file look like damage.
-          if (error instanceof KeyferryError && error.code === 'data-invalid') await requireUnchanged();
+          if (error instanceof KeyferryError && error.code === 'data-invalid') requireUnchanged();
           throw error;
         },
       );
-      await requireUnchanged();
+      requireUnchanged();
       const original: FileMark = { ...fileStampOf(before), sha256: written.digests.source };
-      await copyRights(source, result, path);
+      await copyRights(source.fd, result.fd, path);
       await result.sync();
-      const mark = fileStampOf(await result.stat({ bigint: true }));
+      const mark = fileStampOf(fstatSync(result.fd, { bigint: true }));
       await written.check?.(mark.size);
       const record: ReencryptionRecord = {
         format: 2,

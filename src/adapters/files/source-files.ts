@@ -1,5 +1,6 @@
 /** Finds the files that a playbook names with a pattern or a manifest. */
-import { readdir, realpath, stat } from 'node:fs/promises';
+import { realpathSync, statSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { ManifestRow, SourceFile } from '../../device/built-in/files-adapter.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
@@ -8,7 +9,7 @@ import { FileNames, formOf } from '../../storage/file-names.ts';
 import { systemReason } from '../../storage/read-file.ts';
 import { readManifest, shownCell } from './manifest.ts';
 
-/** The number of files that are looked up at the same time. */
+/** After so many files, the progress is shown and Ctrl-C gets its turn. */
 const LOOKED_UP = 64;
 
 /** A manifest with more rows for one file is refused: a spreadsheet has probably filled the whole column. */
@@ -30,7 +31,7 @@ export async function manifestFiles(path: string, onProgress?: (count: number) =
   const names = new FileNames();
   for (let start = 0; start < rows.length; start += LOOKED_UP) {
     const batch = rows.slice(start, start + LOOKED_UP);
-    for (const { file, inode } of await Promise.all(batch.map((row) => listedFile(row, dirname(path), names)))) {
+    for (const { file, inode } of batch.map((row) => listedFile(row, dirname(path), names))) {
       files.push(file);
       if (inode === null) continue;
       const samePlaces = places.get(inode) ?? [];
@@ -44,6 +45,7 @@ export async function manifestFiles(path: string, onProgress?: (count: number) =
       );
     }
     onProgress?.(files.length);
+    await new Promise(setImmediate);
   }
   const repeated = new Map(
     [...places.values()].filter(({ length }) => length > 1).flatMap((all) => all.map((place) => [place, all])),
@@ -55,11 +57,11 @@ export async function manifestFiles(path: string, onProgress?: (count: number) =
   });
 }
 
-async function listedFile(
+function listedFile(
   { place, values: cells, problem }: ManifestRow,
   folder: string,
   names: FileNames,
-): Promise<{ readonly file: SourceFile & { readonly place: string }; readonly inode: string | null }> {
+): { readonly file: SourceFile & { readonly place: string }; readonly inode: string | null } {
   const listed = resolve(folder, cells.path ?? '');
   const columns = Object.entries(cells).map(([column, text]) => [column.replaceAll('-', '_'), text]);
   const file = (path: string, size: number, modified: string, why: string | null) => ({
@@ -73,8 +75,8 @@ async function listedFile(
   });
   try {
     if (cells.path === undefined) return { file: file(place, 0, '', problem ?? place), inode: null };
-    const path = await realpath(names.find(listed));
-    const stats = await stat(path, { bigint: true });
+    const path = realpathSync.native(names.find(listed));
+    const stats = statSync(path, { bigint: true });
     const why = problem ?? (stats.isFile() ? null : `${place}: ${cells.path} is not a file`);
     const modified = new Date(Number(stats.mtimeMs)).toISOString();
     return { file: file(path, Number(stats.size), modified, why), inode: `${stats.dev}/${stats.ino}` };

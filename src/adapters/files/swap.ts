@@ -3,9 +3,9 @@ import { link, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FileMark } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { syncFolder } from '../../storage/disk-sync.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { copyRightsAt } from './access-rights.ts';
-import { syncFolder } from './folder-sync.ts';
 import { isFile } from './reencrypted-file.ts';
 
 export const failed = (message: string, hint?: string): KeyferryError =>

@@ -100,6 +100,7 @@ const oidOf = (bytes: Uint8Array, element: Element | undefined): string =>
 
 /** True if the file begins like a CMS message with encrypted content. */
 export function isEnvelopedData(head: Uint8Array): boolean {
+  if (head[0] !== SEQUENCE) return false;
   try {
     return ENVELOPED.includes(oidOf(head, elementAt(head, elementAt(head, 0, SEQUENCE).content, OID)));
   } catch (error) {

@@ -8,8 +8,8 @@ import { fileAction } from '../../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
+import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
-import { syncToDisk } from '../../../storage/write-file.ts';
 import { bringBack } from '../later-migration.ts';
 import {
   isRewritten,

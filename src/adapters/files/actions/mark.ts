@@ -5,7 +5,7 @@ import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object } from '../../../schema/shape.ts';
-import { syncToDisk } from '../../../storage/write-file.ts';
+import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { attempt, exists, failure, requireImported } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';
 import { importedFile, text } from './arguments.ts';

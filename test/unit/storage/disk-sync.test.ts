@@ -1,7 +1,7 @@
 /** Callers share the syncs of a folder, but nobody relies on one that began too early. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { syncFolder } from '../../../src/adapters/files/folder-sync.ts';
+import { syncFolder } from '../../../src/storage/disk-sync.ts';
 
 test.each([1, 2])('callers during a sync share the next one, and only the callers of sync %i fail', async (failing) => {
   let syncs = 0;
