@@ -92,7 +92,7 @@ interface Request extends ObjectToRead {
 
 async function readSome(from: Request, types: readonly number[]): Promise<AttributeReading[]> {
   const readExactly = async (asked: readonly number[]) => await readWith(from, asked, await readLengths(from, asked));
-  if (from.isSessionObject) return await readExactly(types);
+  if (from.isSessionObject && !types.every((type) => ULONGS.has(type))) return await readExactly(types);
   let readings: AttributeReading[];
   try {
     readings = await readWith(from, types, types.map(usualLength));

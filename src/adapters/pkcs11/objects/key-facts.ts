@@ -208,7 +208,7 @@ export function nameIn(readings: readonly AttributeReading[], keyClass: KeyClass
   };
 }
 
-function bitsOf(keyClass: KeyClass, type: KeyType, size: Uint8Array | null): number {
+export function bitsOf(keyClass: KeyClass, type: KeyType, size: Uint8Array | null): number {
   // Triple-DES keys have only one length, and modules do not store CKA_VALUE_LEN for them.
   if (type === 'des3') return 192;
   if (size === null) return 0;

@@ -20,12 +20,13 @@ import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
 import { attempt } from '../../module/optional-calls.ts';
-import type { KeyFacts } from '../../objects/key-facts.ts';
+import { bitsOf, type KeyFacts } from '../../objects/key-facts.ts';
 import { publicNumbers, spkiOf } from '../../objects/public-half.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
 import { unwrap } from '../../operations/unwrap.ts';
 import { paddingRefusal } from '../../probes/secret-padding.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
+import { scopedState } from '../../token-cache.ts';
 import { type DataKeyMechanism, type Direction, dataKeyMechanism, dataKeyRefusal } from './data-key-mechanisms.ts';
 
 type Args = ArgsOf<typeof REWRAP_KEY.input>;
@@ -73,7 +74,7 @@ async function open(token: Token, unwrapping: KeyFacts, wrapped: WrappedKey): Pr
       failure ??= error;
       continue;
     }
-    const facts = await token.facts(handle, 'secret').catch(async (error: unknown) => {
+    const facts = await factsOf(token, handle, { unwrapping, type }).catch(async (error: unknown) => {
       await destroy(token, handle);
       throw error;
     });
@@ -88,6 +89,28 @@ async function open(token: Token, unwrapping: KeyFacts, wrapped: WrappedKey): Pr
   if (!isUndecryptable(failure) && !isUnexplained(failure) && !isOddLength) throw failure;
   const why = 'it is damaged, or another key or algorithm has encrypted it';
   throw token.fail('data-invalid', `the data key cannot be decrypted with the ${inWords(unwrapping)}: ${why}.`);
+}
+
+/** For each unwrapping key: the facts of its first data key of each type. */
+const firstDataKeys = scopedState(() => new Map<string, KeyFacts>());
+
+/** The data keys that one key unwraps with one template differ only in their length. */
+async function factsOf(
+  token: Token,
+  handle: Handle,
+  { unwrapping, type }: { readonly unwrapping: KeyFacts; readonly type: string },
+): Promise<KeyFacts> {
+  const first = firstDataKeys(unwrapping).get(type);
+  if (first === undefined) {
+    const facts = await token.facts(handle, 'secret');
+    if (facts.type === type) firstDataKeys(unwrapping).set(type, facts);
+    return facts;
+  }
+  const [length] = await token.read(handle, [CKA.VALUE_LEN]);
+  const facts = { ...first, handle, bits: bitsOf('secret', first.type, length?.value ?? null) };
+  // An earlier data key can have had the same handle.
+  token.cache.addFacts(facts, token.cache.version);
+  return facts;
 }
 
 /** Destroys the data key, or says that the device still has it. */
