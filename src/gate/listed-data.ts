@@ -3,6 +3,7 @@
 import type { BoundDevice } from '../device/adapter.ts';
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../device/built-in/file-record.ts';
+import { inOrder } from '../device/in-parallel.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -98,8 +99,10 @@ export class ListedData {
 
     const trials = copies && new CopyTrials(copies, Samples.of(this.#context));
     const [read, sampled] = [new Readers(), new Readers()];
-    for (const file of await this.#filesOf(old.record)) {
-      const reading = await this.#readingOf(file, locator, trials);
+    const files = await this.#filesOf(old.record);
+    const look = (file: ListedFile): Promise<FirstLook> => firstLook(file, locator, this.#context);
+    for await (const { file, first, isFinal } of inOrder(files, FILES_AT_ONCE, look)) {
+      const reading = isFinal || trials === null ? first : await this.#withCopies(file, first, locator, trials);
       if ('reason' in reading) {
         const reason = `${file.path} still needs it: ${reading.reason}${otherListOf(file, manifests)}`;
         return { file: file.path, reason };
@@ -135,13 +138,9 @@ export class ListedData {
     return null;
   }
 
-  async #readingOf(file: ListedFile, key: Locator, trials: CopyTrials | null): Promise<Reading> {
+  async #withCopies(file: ListedFile, reading: Reading, key: Locator, trials: CopyTrials): Promise<Reading> {
     const { ledger, devices } = this.#context;
     const adapter = requireFiles(ledger.files.adapter);
-    const original = await adapter.changedOriginal(file.path, key);
-    if (original !== null) return { reason: lateWrite(file.path, original) };
-    const reading = await readingWithout(file, key, this.#context);
-    if (trials === null || 'cause' in reading) return reading;
     // A copy also reads a result that a wrong row has damaged.
     const correction = await adapter.whyListedOtherwise(file.path, { manifest: file.manifest, devices });
     if (correction !== null) return { reason: correction };
@@ -326,6 +325,23 @@ export class ListedData {
   }
 }
 
+/** Files that are read at the same time share the call that proves their new key. */
+const FILES_AT_ONCE = 32;
+
+interface FirstLook {
+  readonly file: ListedFile;
+  readonly first: Reading;
+  /** True if no copy of the key can change the answer. */
+  readonly isFinal: boolean;
+}
+
+async function firstLook(file: ListedFile, key: Locator, context: FileContext): Promise<FirstLook> {
+  const original = await requireFiles(context.ledger.files.adapter).changedOriginal(file.path, key);
+  if (original !== null) return { file, first: { reason: lateWrite(file.path, original) }, isFinal: true };
+  const first = await readingWithout(file, key, context);
+  return { file, first, isFinal: 'cause' in first };
+}
+
 /** Looks in the record of the file for another key than `key`, and tries that key on its device. */
 async function readingWithout(file: ListedFile, key: Locator, context: FileContext): Promise<Reading> {
   const { ledger, readers = [] } = context;
@@ -334,12 +350,12 @@ async function readingWithout(file: ListedFile, key: Locator, context: FileConte
   const adapter = requireFiles(ledger.files.adapter);
   const current = await adapter.stateOf(path);
   const { state, record } = current;
-  const advice = adviceFor(file, key, { ledger, devices });
-  if (record === null) return { reason: `it has not been re-encrypted; ${advice}` };
+  const advice = (): string => adviceFor(file, key, { ledger, devices });
+  if (record === null) return { reason: `it has not been re-encrypted; ${advice()}` };
   if (await adapter.isResultKey(path, record, key, devices)) {
     // `NAME.original` is no substitute, because applications read only the file that is in place.
     if (!(await adapter.isOriginalInPlace(path, record)))
-      return { reason: `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice}` };
+      return { reason: `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice()}` };
     if (await adapter.readsOriginal(path, record, devices)) return { reader: record.original.key };
     return {
       reason:
@@ -358,7 +374,7 @@ async function readingWithout(file: ListedFile, key: Locator, context: FileConte
     };
   }
   if (state === 'committed') return await readingOfResult(file, record, { ledger, devices });
-  const reason = await adapter.whyChangedNeeds(path, record, { devices, manifest, advice });
+  const reason = await adapter.whyChangedNeeds(path, record, { devices, manifest, advice: advice() });
   if (reason !== null) return { reason };
   return (await statIfThere(path)) === null ? { cause: 'deleted' } : { reader: record.result.key };
 }
@@ -368,7 +384,8 @@ async function readingOfResult(
   record: ReencryptionRecord,
   { ledger, devices }: FileContext,
 ): Promise<Reading> {
-  const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices);
+  const current = { state: 'committed', record } as const;
+  const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices, { current });
   if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
   const commit = ledger.files.writersOf([path]).slice(0, 1);
   if (commit.length === 0) return { reason };

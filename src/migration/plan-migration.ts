@@ -1,4 +1,5 @@
 /** Plans all stages of one `migrate`, and finds what the migration will ask for. It changes no device. */
+import { SharedReadings } from '../device/built-in/shared-readings.ts';
 import { markClaims } from '../journal/device-claims.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { locatorName } from '../keys/key-record.ts';
@@ -7,6 +8,7 @@ import { Ledger } from '../ledger/ledger.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { OpenWorkDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
+import { ledgerIn } from '../session/project/read-ledger.ts';
 import { mergeTasks, type Task } from '../standing/tasks.ts';
 import { type FoundStages, fileStages, findKeyStages, otherStages } from './find-stages.ts';
 import type { PlanDraft } from './plan-draft.ts';
@@ -14,7 +16,7 @@ import { type GivenConsents, PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
 import { followedBy, type Parts, remedied } from './result.ts';
 import type { SavedPlan } from './saved-plan.ts';
-import { byReason, givenInputs, type Stage } from './stage.ts';
+import { byReason, type FileKnowledge, givenInputs, type Stage } from './stage.ts';
 import { optionTasks, StageTasks } from './stage-tasks.ts';
 
 interface Sources {
@@ -44,8 +46,11 @@ export async function planMigration(
 
   const planned = new PlannedStages(work, given, found.manifests);
   const stageTasks = new StageTasks(lossesIn(givenInputs(work).allow_lost));
+  let known: FileKnowledge | undefined;
   for (const stage of options.items && !isSaving ? stages.map((each) => ({ ...each, listsKeys: true })) : stages) {
-    const plan = await planned.add(stage, since);
+    const hasFiles = stage.input?.manifest !== undefined;
+    if (hasFiles) known ??= { ledger: await ledgerIn(options.home, options), readings: new SharedReadings() };
+    const plan = await planned.add(stage, since, hasFiles ? known : undefined);
     stageTasks.add(stage, plan);
     file?.add(stage, plan);
     saved?.planned(plan);

@@ -9,7 +9,16 @@ import type { StageDocument } from '../report/documents.ts';
 import type { EarlierPlan } from '../session/runs/ready-run.ts';
 import type { FoundStages } from './find-stages.ts';
 import type { OpenMigration } from './progress.ts';
-import { canStart, lacksFolder, planStage, readStage, type Stage, type StageConsent, stageDocument } from './stage.ts';
+import {
+  canStart,
+  type FileKnowledge,
+  lacksFolder,
+  planStage,
+  readStage,
+  type Stage,
+  type StageConsent,
+  stageDocument,
+} from './stage.ts';
 
 /** The options with which the operator has consented. */
 export interface GivenConsents {
@@ -52,8 +61,8 @@ export class PlannedStages {
   }
 
   /** Call this for each stage, in their order. Without `since`, no run will start from the plan. */
-  async add(stage: Stage, since: EarlierPlan['since'] | null): Promise<Plan> {
-    const read = await readStage(this.#work, stage);
+  async add(stage: Stage, since: EarlierPlan['since'] | null, known?: FileKnowledge): Promise<Plan> {
+    const read = await readStage(this.#work, stage, known);
     const document = this.#withLater(stage, stageDocument(stage, read.plan));
     this.#plans.set(stage, document);
     this.#heads.push(read.plan.head);

@@ -1,8 +1,10 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
 import { existsSync } from 'node:fs';
+import type { SharedReadings } from '../device/built-in/shared-readings.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { differenceSentences } from '../plan/forecast/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/forecast/highlights.ts';
@@ -133,8 +135,14 @@ export const lacksFolder = ({ input }: Stage): boolean => input?.folder !== unde
 /** Changes nothing, and claims no device. */
 export const planStage = async (work: Work, stage: Stage): Promise<Plan> => (await readStage(work, stage)).plan;
 
+/** The plans for listed files share these, as long as no run comes between them. */
+export interface FileKnowledge {
+  readonly ledger: Ledger;
+  readonly readings: SharedReadings;
+}
+
 /** Like `planStage`. The result has all that a run needs to start from this plan. */
-export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierPlan, 'since'>> {
+export async function readStage(work: Work, stage: Stage, known?: FileKnowledge): Promise<Omit<EarlierPlan, 'since'>> {
   const options = await optionsFor(work, stage);
   const bind = {
     options,
@@ -142,9 +150,10 @@ export async function readStage(work: Work, stage: Stage): Promise<Omit<EarlierP
     secrets: 'unused',
     keyList: stage.keyList,
     plan: options.pin?.head,
+    ledger: known?.ledger,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
-  const plan = await planFor(work.caller, bound, options).finally(bound.close);
+  const plan = await planFor(work.caller, bound, options, known?.readings).finally(bound.close);
   if (stage.name === 'escrow') work.escrowGaps?.notePlan(plan);
   return { plan, inventory: bound.inventory };
 }

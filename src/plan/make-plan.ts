@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
+import { SharedReadings } from '../device/built-in/shared-readings.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { OpenFolders } from '../gate/folder-pairs.ts';
 import { GroundsCounter, groundsInWords, hasGrounds } from '../gate/grounds.ts';
@@ -63,6 +64,7 @@ export interface MakePlanOptions {
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */
   readonly trials?: TrialMemory | undefined;
+  readonly readings?: SharedReadings | undefined;
   /** True if keys will probably move, so that it pays to prepare their trials before they are known. */
   readonly expectsMoves?: boolean;
   readonly now?: () => Date;
@@ -99,6 +101,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     openFolders: options.openFolders,
     escrows: options.escrows,
     readers: options.readers,
+    readings: options.readings ?? new SharedReadings(),
     warnings: gateWarnings,
     grounds: counter,
     namesDifferences: true,

@@ -24,7 +24,7 @@ import { formOf } from './file-form.ts';
 import { changedOriginal } from './later-migration.ts';
 import { readManifest } from './manifest.ts';
 import { hasRow } from './manifest-index.ts';
-import { isOriginalInPlace, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
+import { isOriginalInPlace, readListedFile, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
 import { isResultKey, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
 import { verifyResult } from './verify-result.ts';
@@ -54,6 +54,7 @@ export const files: FilesAdapter = {
   hasRow,
   formOf,
   readRecord,
+  readListedFile,
   stateOf,
   isOriginalInPlace,
   changedOriginal,

@@ -54,7 +54,7 @@ export async function dataKeyResultFindings(
   const { from, 'old-key': oldKey, 'new-key': newKey } = args;
   const path = String(args.path);
   if (!isWrappedKey(from) || !isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
-  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context.devices);
+  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   if (from.bytes.length === 0)
     return [block(`it is encrypted with another key now, and ${originalPath(path)} is deleted`)];
@@ -67,7 +67,7 @@ export async function dataKeyResultFindings(
       layoutProblem(rewrap) ??
       (await oldKeyProblem(rewrap)) ??
       (await newKeyProblem(rewrap)) ??
-      (await whyRightsAreLost(await versionUnder(path, oldKey, context.devices)));
+      (await whyRightsAreLost(await versionUnder(path, oldKey, context)));
     if (problem !== null) return [block(problem)];
     return [...earlier, ...[...(await changesOf(rewrap)), ...risksOf(rewrap, isWhole)].map((text) => note(text))];
   } catch (error) {

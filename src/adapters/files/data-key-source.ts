@@ -26,7 +26,7 @@ import { recipientNames } from './cms-names.ts';
 import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';
 import { finishedMigration, versionUnder } from './later-migration.ts';
 import { rowsOf } from './manifest-index.ts';
-import { oldFilePath, readRecord, recordInPlace } from './reencrypted-file.ts';
+import { oldFilePath, readingFor, readRecord } from './reencrypted-file.ts';
 
 export const DATA_KEY_NAMES: readonly string[] = [...Object.keys(DATA_KEY_ALGORITHMS), 'aes-gcm'];
 
@@ -38,14 +38,15 @@ async function readDataKey(
 ): Promise<WrappedKey & { readonly iv: Uint8Array }> {
   const { key } = args;
   if (!isKeyRef(key)) throw new KeyferryError('argument-invalid', 'file.read-data-key needs the old key');
-  const isInPlace = (await finishedMigration(path, key, run.devices)) !== null;
-  const committed = isInPlace ? null : await recordInPlace(path);
+  const reading = await readingFor(run, path);
+  const isInPlace = (await finishedMigration(path, reading, key, run.devices)) !== null;
+  const committed = isInPlace ? null : reading.inPlace;
   const isConverted = committed !== null && committed.result.algorithm !== committed.original.algorithm;
   // The new manifest describes the result, and this reads the old file.
   const row = isConverted && describes(args, committed.result) ? committed.original : args;
   const iv = Buffer.from(String(row.iv ?? ''), 'hex');
   // Nothing is left to read if the old file is deleted. The later steps find the result, or block the file.
-  if (isConverted && (await oldFilePath(path)) === path)
+  if (isConverted && (await oldFilePath(path, reading)) === path)
     return {
       kind: 'wrapped-key',
       mechanism: committed.original.algorithm,
@@ -90,9 +91,9 @@ export async function dataKeyFile(
   path: string,
   { key, iv, isWhole, head, args }: Reading,
 ): Promise<DataKeyFile> {
-  const oldPath = await versionUnder(path, key, run.devices);
+  const oldPath = await versionUnder(path, key, run);
   const beginning = head ?? readRegularFile(oldPath, HEAD_BYTES);
-  const size = Number((await statIfThere(oldPath))?.size ?? 0);
+  const size = beginning.length < HEAD_BYTES ? beginning.length : Number((await statIfThere(oldPath))?.size ?? 0);
   const names = isEnvelopedData(beginning) ? await namesInMessage(run, path, key) : [];
   const encoding = encodingIn(args.encoding);
   if (isWhole && (encoding ?? 'raw') !== 'raw')

@@ -3,7 +3,7 @@
  * again after it was re-encrypted: with CBC, that could look like a success.
  */
 import type { Finding } from '../../device/adapter.ts';
-import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { FileServices, OpenDevices } from '../../device/built-in/connection.ts';
 import {
   earlierRecords,
   hasRecordedName,
@@ -23,12 +23,12 @@ import {
   isFile,
   isOriginalInPlace,
   originalPath,
+  readingFor,
   readRecord,
   recordInPlace,
   recordPartPath,
   recordPath,
   resultPath,
-  stateOf,
 } from './reencrypted-file.ts';
 import { isOldKeySame, isResultKey, whyUnreadable } from './result-proof.ts';
 
@@ -62,13 +62,15 @@ export function rowIn(args: Arguments, oldKey: KeyRef, newKey: KeyRef): BoundRow
   };
 }
 
+type Run = Pick<FileServices, 'devices' | 'readings'>;
+
 const duplicate = (reason: string): Finding => ({ level: 'duplicate', reason });
 
 /** Returns only notes if there is something to do. */
-export async function earlierFindings(path: string, row: BoundRow, devices: OpenDevices): Promise<readonly Finding[]> {
+export async function earlierFindings(path: string, row: BoundRow, run: Run): Promise<readonly Finding[]> {
   if (nameProblem(recordPartPath(path)) !== null)
     return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
-  const finding = await judgeEarlierResult(path, row, devices);
+  const finding = await judgeEarlierResult(path, row, run);
   if (finding !== null) return finding.level === 'note' ? [finding, ...(await folderFindings(path))] : [finding];
   const original = originalPath(path);
   if ((await statIfThere(original)) !== null)
@@ -80,8 +82,10 @@ export async function earlierFindings(path: string, row: BoundRow, devices: Open
 }
 
 /** Returns null if no earlier result matters, and a note if the file is converted although it has one. */
-export async function judgeEarlierResult(path: string, row: BoundRow, devices: OpenDevices): Promise<Finding | null> {
-  const { state, record } = await stateOf(path);
+export async function judgeEarlierResult(path: string, row: BoundRow, run: Run): Promise<Finding | null> {
+  const { devices } = run;
+  const reading = await readingFor(run, path);
+  const { state, record } = reading.current;
   if (record === null) return null;
   const [oldKey, newKey] = [row.oldKey.locator, row.newKey.locator];
   if (isFormerKey(record, oldKey)) {
@@ -91,7 +95,7 @@ export async function judgeEarlierResult(path: string, row: BoundRow, devices: O
     );
   }
   const hasNewKey = hasRecordedName(record.result, newKey);
-  if (!hasNewKey && (await finishedMigration(path, row.oldKey, devices)) !== null)
+  if (!hasNewKey && (await finishedMigration(path, reading, row.oldKey, devices)) !== null)
     return judgeLaterMigration(row, record, state === 'committed');
   if (state === 'none') return await judgeWithoutResult(path, row, record, devices);
   if (!hasNewKey && state === 'ready' && (await isResultKey(path, record, oldKey, devices)))

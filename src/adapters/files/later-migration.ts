@@ -7,8 +7,8 @@
  */
 import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { OpenDevices } from '../../device/built-in/connection.ts';
-import { hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import type { FileServices, OpenDevices } from '../../device/built-in/connection.ts';
+import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { KeyRef, Locator } from '../../keys/key-record.ts';
 import { syncToDisk } from '../../storage/disk-sync.ts';
 import { statIfThere } from '../../storage/read-file.ts';
@@ -17,10 +17,10 @@ import {
   isRewritten,
   oldFilePath,
   originalPath,
+  readingFor,
   readRecord,
   recordPath,
   recordText,
-  stateOf,
   writeRecord,
 } from './reencrypted-file.ts';
 import { isResultKey } from './result-proof.ts';
@@ -28,13 +28,10 @@ import { isResultKey } from './result-proof.ts';
 /** Returns the record of the migration that has put the file in place under this key, or null if there is none. */
 export async function finishedMigration(
   path: string,
+  { current }: FileReading,
   { locator }: KeyRef,
   devices: OpenDevices,
 ): Promise<ReencryptionRecord | null> {
-  const latest = readRecord(path);
-  // Most files are in their first migration, which their record alone shows.
-  if (latest === null || (latest.replaces === undefined && hasRecordedName(latest.original, locator))) return null;
-  const current = await stateOf(path);
   const { state, record } = current;
   if (record === null || hasRecordedName(record.original, locator)) return null;
   if (state !== 'committed' && !(await isRewritten(path, current))) return null;
@@ -42,8 +39,14 @@ export async function finishedMigration(
 }
 
 /** Returns the path of the version of the file that a conversion decrypts with this key. */
-export async function versionUnder(path: string, oldKey: KeyRef, devices: OpenDevices): Promise<string> {
-  return (await finishedMigration(path, oldKey, devices)) === null ? await oldFilePath(path) : path;
+export async function versionUnder(
+  path: string,
+  oldKey: KeyRef,
+  run: Pick<FileServices, 'devices' | 'readings'>,
+): Promise<string> {
+  const reading = await readingFor(run, path);
+  const finished = await finishedMigration(path, reading, oldKey, run.devices);
+  return finished === null ? await oldFilePath(path, reading) : path;
 }
 
 interface KeptPaths {

@@ -12,7 +12,13 @@
 import { createHash, hash } from 'node:crypto';
 import { type BigIntStats, createReadStream, lstatSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import type { FileMark, ReencryptionRecord, ReencryptionState } from '../../device/built-in/file-record.ts';
+import type { FileServices } from '../../device/built-in/connection.ts';
+import type {
+  FileMark,
+  FileReading,
+  ReencryptionRecord,
+  ReencryptionState,
+} from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { statIfThere, textIfThere } from '../../storage/read-file.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
@@ -148,14 +154,28 @@ export async function isRewritten(path: string, { state, record }: ReencryptionS
 }
 
 /** Returns `NAME.original` if a result is committed and that file still exists. Otherwise returns `path`. */
-export async function oldFilePath(path: string): Promise<string> {
+export async function oldFilePath(path: string, { inPlace }: FileReading): Promise<string> {
   const original = originalPath(path);
-  return (await recordInPlace(path)) !== null && (await statIfThere(original)) !== null ? original : path;
+  return inPlace !== null && (await statIfThere(original)) !== null ? original : path;
 }
 
-export async function stateOf(path: string, record = readRecord(path)): Promise<ReencryptionState> {
+export async function readListedFile(path: string, latest = readRecord(path)): Promise<FileReading> {
+  const inPlace = await recordInPlace(path, latest);
+  return { latest, inPlace, current: await stateWith(path, latest, inPlace) };
+}
+
+/** A plan gets the reading that its steps share, and a run reads the file again. */
+export const readingFor = ({ readings }: Pick<FileServices, 'readings'>, path: string): Promise<FileReading> =>
+  readings?.of(path, { readListedFile }) ?? readListedFile(path);
+
+export const stateOf = async (path: string): Promise<ReencryptionState> => (await readListedFile(path)).current;
+
+async function stateWith(
+  path: string,
+  record: ReencryptionRecord | null,
+  inPlace: ReencryptionRecord | null,
+): Promise<ReencryptionState> {
   if (record === null) return { state: 'none', record };
-  const inPlace = await recordInPlace(path, record);
   // If CBC keeps the IV, a corrected IV gives the same bytes again. Only a commit brings that IV into the new manifest.
   const isRepeated = record.replaces?.result.sha256 === record.result.sha256;
   if (inPlace === record && !isRepeated) return { state: 'committed', record };

@@ -23,8 +23,7 @@ import {
   isSameMark,
   oldFilePath,
   partPath,
-  readRecord,
-  recordInPlace,
+  readListedFile,
   removeParts,
   resultPath,
   rowDigestOf,
@@ -135,10 +134,11 @@ export async function writeResult(
 ): Promise<ReencryptionRecord> {
   const part = partPath(path);
   return await withFiles(path, async (openFile) => {
-    const finished = await finishedMigration(path, oldKey, devices);
-    const earlier = finished ?? readRecord(path)?.earlier;
-    const replaces = finished === null ? await recordInPlace(path) : null;
-    const oldPath = finished === null ? await oldFilePath(path) : path;
+    const reading = await readListedFile(path);
+    const finished = await finishedMigration(path, reading, oldKey, devices);
+    const earlier = finished ?? reading.latest?.earlier;
+    const replaces = finished === null ? reading.inPlace : null;
+    const oldPath = finished === null ? await oldFilePath(path, reading) : path;
     const source = await openFile(oldPath, constants.O_RDONLY);
     const before = fstatSync(source.fd, { bigint: true });
     const { mtimeMs = 0n } = (await statIfThere(path)) ?? {};

@@ -33,11 +33,11 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   const { 'old-key': oldKey, 'new-key': newKey } = args;
   // If a key was not found, the step that looks for it has already reported this.
   if (!isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
-  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context.devices);
+  const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const algorithm = String(args.algorithm ?? '');
   if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
-  const source = await versionUnder(path, oldKey, context.devices);
+  const source = await versionUnder(path, oldKey, context);
   const size = Number((await statIfThere(source))?.size ?? 0);
   const iv = Buffer.from(String(args.iv ?? ''), 'hex');
   const obstacle = size === 0 ? null : ((await whyRightsAreLost(source)) ?? (await layoutProblem(source, size, iv)));

@@ -62,7 +62,7 @@ export const resultFor = (
 ): Promise<ActionResult> =>
   alone(connection, args.path, async () => {
     const { path } = args;
-    const finding = await judgeEarlierResult(path, rowIn(args, args['old-key'], args['new-key']), connection.devices);
+    const finding = await judgeEarlierResult(path, rowIn(args, args['old-key'], args['new-key']), connection);
     if (finding === null || finding.level === 'note') return done(outputsOf(path, await create(), connection));
     const { state, record } = await stateOf(path);
     if (finding.level !== 'duplicate' || state !== 'ready') throw changed(path, finding.reason);

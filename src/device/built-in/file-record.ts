@@ -81,6 +81,15 @@ export type ReencryptionState =
   | { readonly state: 'none'; readonly record: ReencryptionRecord | null }
   | { readonly state: 'ready' | 'committed'; readonly record: ReencryptionRecord };
 
+/** A listed file and the files beside it, as they were at one moment. */
+export interface FileReading {
+  /** The record beside the file. `current` can have the one that it replaces. */
+  readonly latest: ReencryptionRecord | null;
+  /** The record of the result that has taken the place of the file. */
+  readonly inPlace: ReencryptionRecord | null;
+  readonly current: ReencryptionState;
+}
+
 /** True if the key has the device and the name that a record gives. This says nothing about its material. */
 export function hasRecordedName({ key: recorded, isOfService, needsKeyId }: Encryption, key: Locator): boolean {
   if (recorded.serial !== key.serial) return false;

@@ -4,7 +4,7 @@
  */
 import type { Locator } from '../../keys/key-record.ts';
 import type { FileAction, OpenDevices } from './connection.ts';
-import type { ReencryptionRecord, ReencryptionState } from './file-record.ts';
+import type { FileReading, ReencryptionRecord, ReencryptionState } from './file-record.ts';
 
 export interface FilesAdapter {
   /** The actions of the role `file`. Each names the files that it writes. */
@@ -22,7 +22,8 @@ export interface FilesAdapter {
   formOf(file: DescribedFile, key?: Locator): Promise<FileForm>;
 
   readRecord(path: string): ReencryptionRecord | null;
-  stateOf(path: string, justRead?: ReencryptionRecord): Promise<ReencryptionState>;
+  readListedFile(path: string): Promise<FileReading>;
+  stateOf(path: string): Promise<ReencryptionState>;
   isOriginalInPlace(path: string, record: ReencryptionRecord): Promise<boolean>;
   /** Returns the path of an old version under this key that has been written since its cut-over, or null. */
   changedOriginal(path: string, key: Locator): Promise<string | null>;
@@ -32,7 +33,7 @@ export interface FilesAdapter {
   /** Returns the serial numbers of the devices that the proofs below need for this file. */
   serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<readonly string[]>;
   /** Returns null only if the new key, as it is on its device now, reads the result. */
-  whyUnreadable(path: string, devices: OpenDevices): Promise<string | null>;
+  whyUnreadable(path: string, devices: OpenDevices, justRead?: Pick<FileReading, 'current'>): Promise<string | null>;
   /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
   whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
   isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean>;

@@ -3,7 +3,12 @@
  * commit knows only the path of its file, and neither the row nor the migration.
  */
 import { AWAITS_RECIPIENT, requireFiles } from '../../device/built-in/built-ins.ts';
-import { earlierRecords, isNameOf, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import {
+  earlierRecords,
+  type FileReading,
+  isNameOf,
+  type ReencryptionRecord,
+} from '../../device/built-in/file-record.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Locator } from '../../keys/key-record.ts';
@@ -31,17 +36,21 @@ async function judgeFile(file: SourceFile, manifest: string, context: PreviewCon
   const [isConverting, isCommitting] = [facts.includes('result'), facts.includes('result-in-place')];
   if (!(isConverting || isCommitting) || file.row === undefined || file.problem !== undefined) return {};
   const adapter = requireFiles(context.playbook.files);
-  const record = adapter.readRecord(file.path);
+  const { latest: record, current } = await readingOf(file, context);
   if (record === null || (isConverting && !isOnTarget(record, context))) return {};
   const ofDevice = isConverting ? null : judgeDevice(file, record, context);
   if (ofDevice !== null) return ofDevice;
   const question = { manifest, devices: context.devices };
-  const current = await adapter.stateOf(file.path, record);
   const isRewritten = current.state === 'none' && (await adapter.isRewrittenWithNewKey(file.path, question));
   if (isConverting && !isRewritten) return {};
   const correction = await adapter.whyListedOtherwise(file.path, question, current);
   if (correction !== null) return { problem: `${file.place}: ${correction}` };
   return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
+}
+
+function readingOf({ path }: SourceFile, { playbook, readings }: PreviewContext): Promise<FileReading> {
+  const adapter = requireFiles(playbook.files);
+  return readings?.of(path, adapter) ?? adapter.readListedFile(path);
 }
 
 const isConversion = ({ playbook }: PreviewContext): boolean =>
@@ -67,10 +76,10 @@ async function judgeConversion(file: SourceFile, manifest: string, context: Prev
       problem: `${place}: the column ${ignored} is for data keys, and this playbook does not read it; empty the cell, or list the file under deks`,
     };
 
-  const adapter = requireFiles(context.playbook.files);
-  if (context.migration === undefined || !(await adapter.formOf({ path, manifest, algorithm })).isCms) return {};
-  const { state, record } = await adapter.stateOf(path);
+  if (context.migration === undefined) return {};
+  const { state, record } = (await readingOf(file, context)).current;
   if (state !== 'none' && isOnTarget(record, context)) return {};
+  if (!(await requireFiles(context.playbook.files).formOf({ path, manifest, algorithm })).isCms) return {};
   const known = AWAITED.get(context) ?? new Map<string, Promise<Locator | undefined>>();
   AWAITED.set(context, known);
   if (!known.has(key)) known.set(key, uncertifiedSuccessor(key, context));

@@ -1,7 +1,8 @@
 /** Lets the devices of a plan say what each step would do. */
 
-import type { BoundDevice, Device, Finding } from '../../device/adapter.ts';
-import { withBuiltIns } from '../../device/built-in/built-ins.ts';
+import { type BoundDevice, type Device, type Finding, isNotYet } from '../../device/adapter.ts';
+import { FILES, withBuiltIns } from '../../device/built-in/built-ins.ts';
+import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
@@ -48,6 +49,8 @@ export interface PreviewContext {
   readonly warnings?: Set<string>;
   /** Gets the answers of the gate about each key that the plan destroys. */
   readonly grounds?: GroundsCounter;
+  /** Absent if each step reads its file again. */
+  readonly readings?: SharedReadings | undefined;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** The answers of devices for steps that only read. */
@@ -86,6 +89,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
       }),
     targets: withBuiltIns(playbook.files, {
       devices,
+      readings: options.readings,
       isWriting: writer < lastReader,
       certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),
@@ -133,8 +137,8 @@ export async function previewCalls(
 }
 
 /**
- * Thousands of files name the same few keys. So if a step only reads and has only text arguments, the device is asked
- * once, and all equal calls share the answer.
+ * Thousands of files name the same few keys. So if a step only reads and gets no data, the device is asked once, and
+ * all equal calls share the answer.
  */
 async function askOnce(
   step: Step,
@@ -143,8 +147,12 @@ async function askOnce(
   context: PreviewContext,
 ): Promise<readonly Findings[]> {
   const { answers } = context;
-  const isText = calls.every((args) => Object.values(args).every((value) => typeof value === 'string'));
-  if (!isText) return await device.preview(step.action, calls, context.salt);
+  // The keys of a plan for keys all differ, and so do the paths that the role `file` gets.
+  const sharesKeys = context.playbook.over?.kind === 'files' && step.target !== FILES;
+  const isCommon = (value: unknown): boolean =>
+    typeof value === 'string' || (sharesKeys && (typeof value === 'boolean' || isKeyRef(value) || isNotYet(value)));
+  if (!calls.every((args) => Object.values(args).every(isCommon)))
+    return await device.preview(step.action, calls, context.salt);
   const names = calls.map((args) => JSON.stringify([step.id, args]));
   const open = new Map(names.flatMap((name, at) => (answers.has(name) ? [] : [[name, calls[at] ?? {}]])));
   const found = open.size === 0 ? [] : await device.preview(step.action, [...open.values()], context.salt);

@@ -3,6 +3,7 @@
  * Changes nothing.
  */
 
+import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ClaimMark } from '../../journal/device-claims.ts';
@@ -88,6 +89,7 @@ export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
   options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'input'>,
+  readings?: SharedReadings,
 ): Promise<Plan> {
   const { pin } = options;
   if (pin !== undefined) requirePlannedDevices(pin.head, bound);
@@ -115,6 +117,7 @@ export async function planFor(
       readers: bound.readers,
       lookAround: bound.lookAround,
       trials: caller.trials,
+      readings,
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

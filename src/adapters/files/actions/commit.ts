@@ -12,7 +12,15 @@ import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { isOpen } from '../earlier-result.ts';
 import { folderFindings } from '../paths.ts';
-import { isFile, originalPath, playbookFor, readRecord, resultPath, stateOf } from '../reencrypted-file.ts';
+import {
+  isFile,
+  originalPath,
+  playbookFor,
+  readingFor,
+  readListedFile,
+  readRecord,
+  resultPath,
+} from '../reencrypted-file.ts';
 import { whyUnreadable } from '../result-proof.ts';
 import { alone, forecastResult, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
@@ -58,7 +66,8 @@ export const commitFile = fileAction({
       const record = readRecord(file);
       if (record === null) throw failed(`${file} has no result yet`, 'Run the playbook reencrypt-data first.');
       if (await isCommitted(file, record)) return resultOf(file, record);
-      const why = await whyUnreadable(file, connection.devices, { sha256 });
+      const { current } = await readListedFile(file, record);
+      const why = await whyUnreadable(file, connection.devices, { sha256, current });
       if (why !== null) {
         const hint = `Run the playbook ${playbookFor(record)} again.`;
         throw failed(`the result for ${file} was not put in place: ${why}`, hint);
@@ -96,8 +105,9 @@ export const commitFile = fileAction({
   ],
 });
 
-async function findings(path: string, sha256: string, { devices }: FileServices): Promise<readonly Finding[]> {
-  const { state, record } = await stateOf(path);
+async function findings(path: string, sha256: string, plan: FileServices): Promise<readonly Finding[]> {
+  const { devices } = plan;
+  const { state, record } = (await readingFor(plan, path)).current;
   if (state === 'none') {
     if (record === null)
       return [block('it has no result yet; run reencrypt-data first, or rewrap-data-keys for a data key')];
