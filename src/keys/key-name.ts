@@ -50,5 +50,9 @@ export function formsOfAllVersions({
   return name === undefined ? [] : [labelForm(`${name}:v*`)];
 }
 
-export const hasName = (key: Pick<Locator, 'label' | 'id'>, name: string): boolean =>
-  formsOfKey(key).some((form) => formsOfName(name).includes(form));
+export function hasName(key: Pick<Locator, 'label' | 'id'>, name: string): boolean {
+  // Thousands of rows have exactly the label.
+  if (name !== '' && labelHex(name) === key.label) return true;
+  const forms = formsOfName(name);
+  return formsOfKey(key).some((form) => forms.includes(form));
+}

@@ -23,6 +23,8 @@ export class ManifestRows {
   readonly byName = new Map<string, ManifestEntry[]>();
   readonly #namesByForm = new Map<string, string[]>();
   readonly #fileNames = new FileNames();
+  /** Maps paths as the rows have them to the real ones, because one screen asks about each row a dozen times. */
+  readonly #realPaths = new Map<string, string>();
 
   constructor(path: string, files: FilesAdapter) {
     this.path = path;
@@ -54,6 +56,13 @@ export class ManifestRows {
   }
 
   pathOf({ written }: Pick<ManifestEntry, 'written'>): string {
-    return listedPath(this.path, written, this.#fileNames);
+    const path = this.#realPaths.get(written) ?? listedPath(this.path, written, this.#fileNames);
+    this.#realPaths.set(written, path);
+    return path;
+  }
+
+  /** A link can lead to another file now, although the manifest has not changed. */
+  forgetPaths(): void {
+    this.#realPaths.clear();
   }
 }

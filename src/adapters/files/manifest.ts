@@ -63,9 +63,22 @@ export function changedManifest(
 const csvCell = (text: string, separator: string): string =>
   /["\r\n]/.test(text) || text.includes(separator) ? `"${text.replaceAll('"', '""')}"` : text;
 
+/** The plans, the ledger and the gate of one command read the same manifest. Larger ones would take much memory. */
+const MAX_KEPT_BYTES = 2 * 1024 * 1024;
+let last: { readonly path: string; readonly bytes: Buffer; readonly manifest: Manifest } | undefined;
+
 /** Throws `file-unreadable`, or `manifest-invalid` if a mistake concerns the whole list. */
 export function readManifest(path: string): Manifest {
   const bytes = readNamedFile(path, 'The manifest', MAX_BYTES);
+  if (last?.path === path && last.bytes.equals(bytes)) return last.manifest;
+  const manifest = parseManifest(bytes, path);
+  // A comment or a title becomes a row as soon as a file has its name.
+  const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n');
+  if (!dependsOnFiles && bytes.length <= MAX_KEPT_BYTES) last = { path, bytes, manifest };
+  return manifest;
+}
+
+function parseManifest(bytes: Buffer, path: string): Manifest {
   const problems = new Problems();
   const text = stripByteOrderMark(decodeText(bytes, path, problems, MAX_BYTES) ?? '');
   if (/^\s*\[\s*([{[\]"]|$)/.test(text)) {

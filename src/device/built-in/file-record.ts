@@ -1,6 +1,6 @@
 /** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
 import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { formsOfKey, formsOfName, labelWithoutVersion } from '../../keys/key-name.ts';
+import { hasName, labelWithoutVersion } from '../../keys/key-name.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
@@ -101,7 +101,7 @@ export function hasRecordedName({ key: recorded, isOfService, needsKeyId }: Encr
 
 /** True if a cell of a manifest has the label or the id of the key. */
 export const isNameOf = (name: string | undefined, { key }: Pick<Encryption, 'key'>): boolean =>
-  name !== undefined && formsOfName(name).some((form) => formsOfKey(key).includes(form));
+  name !== undefined && hasName(key, name);
 
 /** Returns the records of the migrations before this one, newest first. */
 export function earlierRecords({ earlier }: ReencryptionRecord): readonly ReencryptionRecord[] {

@@ -69,9 +69,10 @@ export function readDataKeyFile(
     const form = start.startsWith('MIME') ? 'SMIME' : 'PEM';
     return `it is a CMS message in text form; convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
   }
-  const several = valuesIn(text).filter(({ length }) => length >= 16).length > 1 ? `; ${SEVERAL_KEYS}` : '';
+  const several = (): string =>
+    valuesIn(text).filter(({ length }) => length >= 16).length > 1 ? `; ${SEVERAL_KEYS}` : '';
   if (size > MAX_KEY_BYTES)
-    return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either${several}`;
+    return `it has ${size} bytes, and no encrypted key is so long; it is no CMS message either${several()}`;
   const characters = charactersOf(head);
   const isText = isPrintable(characters);
   if (isText && characters.length <= head.length / 2) return 'it is text in UTF-16; save it as UTF-8';
@@ -81,8 +82,8 @@ export function readDataKeyFile(
   const form = isText && encoding !== 'raw' ? textFormOf(content, encoding) : null;
   const isOtherText = isText && form === null && size >= LEAST_TEXT_BYTES;
   if (encoding !== undefined && (isOtherText || encoding !== (form?.name ?? 'raw')))
-    return `it is not one encrypted key in the encoding ${encoding}; correct the column encoding${several}`;
-  if (isOtherText) return `it is text, but not an encrypted key in hex or base64${several}`;
+    return `it is not one encrypted key in the encoding ${encoding}; correct the column encoding${several()}`;
+  if (isOtherText) return `it is text, but not an encrypted key in hex or base64${several()}`;
   return {
     encoding: form?.name ?? 'raw',
     ...(form !== null && { text: content }),

@@ -2,7 +2,7 @@
 import { logsUse } from '../../device/abilities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { firstReadings, keysSince } from '../../ledger/first-reading.ts';
-import { Ledger } from '../../ledger/ledger.ts';
+import { Ledger, manifestsIn } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
@@ -105,6 +105,7 @@ async function withMigrations(home: string, given: GivenMigration): Promise<Ledg
       reading ??= readAgain();
       await reading;
     }
+    for (const manifest of ledger.migrations.flatMap(manifestsIn)) manifest.forgetPaths();
   };
   return ledger;
 }
