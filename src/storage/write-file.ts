@@ -10,7 +10,6 @@ import {
   closeSync,
   constants,
   existsSync,
-  fchmodSync,
   linkSync,
   lstatSync,
   openSync,
@@ -54,7 +53,7 @@ export async function writeWholeFile(
     if (options.replace !== false) requireReplaceable(path);
     const file = await open(temporary, 'wx', mode);
     try {
-      setMode(file.fd, mode);
+      await file.chmod(mode).catch(ignoreFixedMode);
       if (options.isSecret === true) requirePrivate(path, (await file.stat()).mode);
       await file.writeFile(content);
       await file.sync();
@@ -74,14 +73,6 @@ export async function writeWholeFile(
  */
 export function ignoreFixedMode(error: unknown): void {
   if (!UNSUPPORTED.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-}
-
-export function setMode(descriptor: number, mode: number): void {
-  try {
-    fchmodSync(descriptor, mode);
-  } catch (error) {
-    ignoreFixedMode(error);
-  }
 }
 
 /** File systems answer with these codes if they lack an operation. */

@@ -2,9 +2,9 @@
  * A file that takes the place of another one gets its owner, mode, ACL and extended attributes, so that the same
  * programs can use it, and no others.
  */
-import { closeSync, constants, fchownSync, fstatSync, openSync } from 'node:fs';
+import { closeSync, constants, fchmodSync, fchownSync, fstatSync, openSync } from 'node:fs';
 import { systemReason } from '../../storage/read-file.ts';
-import { setMode } from '../../storage/write-file.ts';
+import { ignoreFixedMode } from '../../storage/write-file.ts';
 import { extendedAttributes } from './extended-attributes.ts';
 import { failure } from './key-file.ts';
 
@@ -54,6 +54,14 @@ export async function copyRights(from: number, to: number, path: string): Promis
   await copyAttributes(from, to, path);
   // With an ACL, the bits of the group are its mask. Before the ACL is there, they would let the group in.
   if ((fstatSync(to).mode & 0o777) !== (mode & 0o777)) setMode(to, mode & 0o777);
+}
+
+function setMode(descriptor: number, mode: number): void {
+  try {
+    fchmodSync(descriptor, mode);
+  } catch (error) {
+    ignoreFixedMode(error);
+  }
 }
 
 export const copyRightsAt = (from: string, to: string): Promise<void> =>

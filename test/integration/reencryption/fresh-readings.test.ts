@@ -1,0 +1,56 @@
+/** Plans share their readings of manifests and files. Whatever changes a file or clears a key must read them again. */
+import { rmSync, statSync, symlinkSync, utimesSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { readManifest } from '../../../src/adapters/files/manifest.ts';
+import { openSession } from '../../../src/index.ts';
+import { ledgerIn } from '../../../src/session/project/read-ledger.ts';
+import { editFile, encryptFile, MANIFEST, readFile, withListedFiles } from '../../support/files/listed-data.ts';
+import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
+
+test('the cut-over keeps a file that is written after its plan, with the same size and time', async () => {
+  const fixture = await withListedFiles();
+  const at = (name: string): string => join(fixture.dir, name);
+  utimesSync(at('data/a.bin'), 1, 1);
+  await fixture.migrate(4, '--allow-plaintext');
+  let written: Buffer | undefined;
+  const confirm = async (): Promise<boolean> => {
+    encryptFile(fixture, 'a.bin');
+    utimesSync(at('data/a.bin'), 1, 1);
+    written = readFile(fixture, 'data/a.bin');
+    return true;
+  };
+  const session = await openSession({ devices: at('devices.yaml'), home: at('.keyferry') });
+  const { state } = await session.migrate(at('migration.yaml'), { cutOver: true, confirm });
+  expect(state).not.toBe('done');
+  expect(readFile(fixture, 'data/a.bin')).toEqual(written);
+  expect(statSync(at('data/a.bin.reencrypted')).isFile()).toBe(true);
+  await fixture.json(5, 'check');
+});
+
+test('the ledger follows a listed link again before each guarded step', async () => {
+  const fixture = await withListedFiles();
+  const link = join(fixture.dir, 'data/current');
+  symlinkSync('a.bin', link);
+  editFile(fixture, MANIFEST, 'a.bin', 'current');
+  const ledger = await ledgerIn(join(fixture.dir, '.keyferry'));
+  const listed = (): string => basename(ledger.migrations[0]?.manifest?.pathOf({ written: 'current' }) ?? '');
+  expect(listed()).toBe('a.bin');
+  rmSync(link);
+  symlinkSync('b.bin', link);
+  await ledger.refresh();
+  expect(listed()).toBe('b.bin');
+});
+
+test('a manifest has other rows after an edit, and after a file has got the name of a comment', () => {
+  const fixture = new MigrationFixture();
+  const paths = () => readManifest(join(fixture.dir, 'list.csv')).rows.map(({ values }) => values.path);
+  for (const name of ['a', 'b']) {
+    fixture.write('list.csv', `path,key\n${name},old\n`);
+    expect(paths()).toEqual([name]);
+  }
+  fixture.write('list.csv', 'path,key\n# 1,old\n');
+  expect(paths()).toEqual([]);
+  fixture.write('# 1', '');
+  expect(paths()).toEqual(['# 1']);
+});
