@@ -38,6 +38,26 @@ export function parseYaml(text: string, options: YamlOptions, problems: Problems
   return new YamlReader(stripByteOrderMark(text), options, problems).read();
 }
 
+/** A document needs far more memory than its text, so only a few short ones are kept. */
+const MAX_KEPT_DOCUMENTS = 32;
+const MAX_KEPT_LENGTH = 16_384;
+
+/** Maps texts to their documents. The one that was used last is at the end. */
+const recentDocuments = new Map<string, Document.Parsed>();
+
+/** A command reads its playbooks and its devices file many times. The caller must not change the document. */
+function documentOf(text: string): Document.Parsed {
+  // The parser compares each key with all before it, so `#entries` looks for duplicate keys instead.
+  const document =
+    recentDocuments.get(text) ?? parseDocument(text, { prettyErrors: false, logLevel: 'error', uniqueKeys: false });
+  if (text.length > MAX_KEPT_LENGTH) return document;
+  recentDocuments.delete(text);
+  recentDocuments.set(text, document);
+  const [oldest = ''] = recentDocuments.keys();
+  if (recentDocuments.size > MAX_KEPT_DOCUMENTS) recentDocuments.delete(oldest);
+  return document;
+}
+
 class YamlReader {
   readonly #text: string;
   readonly #options: YamlOptions;
@@ -75,8 +95,7 @@ class YamlReader {
 
   #parse(): Document.Parsed | undefined {
     try {
-      // The parser compares each key with all before it, so `#entries` looks for duplicate keys instead.
-      return parseDocument(this.#text, { prettyErrors: false, logLevel: 'error', uniqueKeys: false });
+      return documentOf(this.#text);
     } catch (error) {
       const message = error instanceof RangeError ? TOO_DEEP : 'the file is not readable as YAML: the parser failed';
       this.#problems.add(this.#place(0), message);
