@@ -6,7 +6,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { type CliResult, lastJson, startCli } from '../support/cli/built-cli.ts';
-import { runCli } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { approvalsAdded } from '../support/engine/approval-runs.ts';
 import { people } from '../support/migration/approval-people.ts';
 import { keyName, type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
@@ -41,7 +41,7 @@ async function aFixture(edit: (playbook: string) => string = approvalsAdded): Pr
     join(dir, 'devices.yaml'),
     `${readFileSync(join(dir, 'devices.yaml'), 'utf8')}approvers:\n${approvers}`,
   );
-  const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: dir });
+  const keyferry = commandsIn(dir).run;
   const run = (): string => readdirSync(join(dir, '.keyferry/runs')).sort().at(-1) ?? '';
   return {
     migration,

@@ -3,18 +3,18 @@
  * its exit codes.
  */
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { CliResult } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const PASSWORD = 'simulated-password';
 let cwd = '';
 
 beforeAll(async () => {
-  cwd = await mkdtemp(join(tmpdir(), 'keyferry-console-'));
+  cwd = temporaryFolder();
   await writeFile(
     join(cwd, 'devices.yaml'),
     [
@@ -94,7 +94,7 @@ test('the console runs the single command after --', async () => {
 });
 
 test('the console works in memory without a devices file, and leaves no files behind', async () => {
-  const empty = await mkdtemp(join(tmpdir(), 'keyferry-console-empty-'));
+  const empty = temporaryFolder();
   const { code, stderr } = await runCli(['console', 'cloudhsm-cli', '--', 'user', 'list'], { cwd: empty });
   expect(code).toBe(0);
   expect(stderr).toContain('in memory');

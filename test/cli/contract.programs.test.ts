@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type CliResult, lastJson, MAIN, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { errorOf } from '../support/secrets/canary-refusals.ts';
@@ -100,7 +101,7 @@ describe('plan --json', () => {
       return { ...rest, actions: (items as Json[]).map(({ label, action, reason }) => ({ label, action, reason })) };
     };
     const bare = await simulatedMigration({ count: 3, nonextractableShare: 0.34 });
-    const inBare = (...args: string[]) => runCli(args, { cwd: bare.dir });
+    const inBare = commandsIn(bare.dir).run;
     const plan = await inBare('plan', 'playbook.yaml', '--json', '--out', 'a.plan');
     expect(shape(await inBare('run', 'playbook.yaml', '--dry-run', '--json'))).toEqual(shape(plan));
     const shown = await inBare('plan', 'show', 'a.plan', '--json');
@@ -197,7 +198,7 @@ describe('the summary of a run', () => {
       count: 40,
       cluster: 'faults: [{ call: C_UnwrapKey, kind: gone, nth: 20 }]',
     });
-    const inKilled = (...args: string[]) => runCli(args, { cwd: killed.dir });
+    const inKilled = commandsIn(killed.dir).run;
     const lost = await inKilled('run', 'playbook.yaml', '--yes', '--json', '--concurrency', '4');
     expect([lost.code, errorOf(lost).code]).toEqual([7, 'device-lost']);
     const paused = lastJson(lost);

@@ -19,6 +19,7 @@ import { lockRun } from '../../src/journal/run-lock.ts';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import { type CliResult, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { changed } from '../support/engine/engine-harness.ts';
 import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
@@ -52,7 +53,7 @@ const errorCode = (result: CliResult): string => JSON.parse(result.stderr).error
 describe('a migration', () => {
   test('works from init to prune', async () => {
     const cwd = await aFolder();
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd });
+    const keyferry = commandsIn(cwd).run;
 
     const plan = await keyferry('plan', PLAYBOOK, '--json', '--out', 'friday.plan');
     expect(plan.code).toBe(0);
@@ -134,7 +135,7 @@ describe('a migration', () => {
 
   test('knows where all keys are after prune', async () => {
     const bench = await simulatedMigration({ count: 4 });
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: bench.dir });
+    const keyferry = commandsIn(bench.dir).run;
     // The first run moves the keys, and the newest one has counted the keys of the source last.
     for (const _ of [1, 2, 3, 4]) expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
     const before = lastJson(await keyferry('overview', '--json'));
@@ -152,7 +153,7 @@ describe('a migration', () => {
 
   test('records a failed verify until the missing keys are back', async () => {
     const bench = await simulatedMigration({ count: 4 });
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: bench.dir });
+    const keyferry = commandsIn(bench.dir).run;
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
     const states = async (): Promise<string[]> =>
       (await keyferry('report')).stdout
@@ -189,7 +190,7 @@ describe('a migration', () => {
 
   test('can still be verified after the source keys were deleted', async () => {
     const bench = await simulatedMigration({ count: 3 });
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: bench.dir });
+    const keyferry = commandsIn(bench.dir).run;
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
     const clear = (device: string): void => {
       const folder = join(bench.dir, 'state', device);
@@ -217,7 +218,7 @@ describe('a migration', () => {
 
   test('compares older keys with verify, and replaces deleted keys with retry', async () => {
     const bench = await simulatedMigration({ count: 4 });
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: bench.dir });
+    const keyferry = commandsIn(bench.dir).run;
     const summary = async () => lastJson(await keyferry('status', '--json'));
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
@@ -249,7 +250,7 @@ describe('a migration', () => {
 
   test('shows its progress on a page whose address contains a token (status --watch --html)', async () => {
     const bench = await simulatedMigration({ count: 2 });
-    const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd: bench.dir });
+    const keyferry = commandsIn(bench.dir).run;
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
     const { run } = lastJson(await keyferry('status', '--json'));
     // A retry that has just begun: its process holds the run, and one key is to do.

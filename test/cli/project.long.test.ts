@@ -9,6 +9,7 @@ import { readStarter } from '../../src/session/project/starter.ts';
 import { PKCS11_TWIN } from '../../src/simulators/pkcs11/twin.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
@@ -16,7 +17,7 @@ const REPOSITORY = join(import.meta.dirname, '../..');
 
 function inFolder({ dir }: MigrationFixture, folder: string): (...args: string[]) => Promise<Said> {
   mkdirSync(join(dir, folder), { recursive: true, mode: 0o700 });
-  return (...args) => runCli(args, { cwd: join(dir, folder) });
+  return commandsIn(join(dir, folder)).run;
 }
 
 test('a subfolder has the state and the edited playbook of the migration, unless it has devices of its own', async () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test, vi } from 'vitest';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { aSigner, register } from '../support/cloudhsm/cluster-fixtures.ts';
 import { OfficerAtTerminal } from '../support/cloudhsm/quorum-officers.ts';
 import { errorOf } from '../support/hosts/shared-fixture.ts';
@@ -29,9 +30,7 @@ const devices = (...lines: readonly string[]): void =>
 
 /** Runs a command that must succeed, and returns what it prints. */
 async function keyferry(cwd: string, ...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await runCli(args, { cwd });
-  expect({ code, args, stderr: code === 0 ? '' : stderr }).toEqual({ code: 0, args, stderr: '' });
-  return stdout;
+  return (await commandsIn(cwd).exitsWith(0, ...args)).stdout;
 }
 
 /** What the plan does with each key, and why. */

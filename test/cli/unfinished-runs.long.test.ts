@@ -3,7 +3,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type CliOptions, lastJson, startCli } from '../support/cli/built-cli.ts';
-import { runCli } from '../support/cli/cli-in-process.ts';
+import { commandsIn } from '../support/cli/folder-commands.ts';
 import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 const RUN = ['run', 'playbook.yaml'];
@@ -11,7 +11,7 @@ const RUN = ['run', 'playbook.yaml'];
 async function aFixture() {
   const { dir: cwd, keys } = await simulatedMigration({ count: 4 });
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  const cli = (...args: string[]) => runCli(args, { cwd });
+  const cli = commandsIn(cwd).run;
   const runs = (): string[] => readdirSync(join(cwd, '.keyferry/runs'));
   return {
     cli,

@@ -1,9 +1,9 @@
-import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { CliResult } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const COMMANDS = [
   'demo',
@@ -33,7 +33,7 @@ const COMMANDS = [
 
 let cwd = '';
 beforeAll(async () => {
-  cwd = await mkdtemp(join(tmpdir(), 'keyferry-usage-'));
+  cwd = temporaryFolder();
 });
 const keyferry = (...args: string[]): Promise<CliResult> => runCli(args, { cwd });
 const errorOf = (
@@ -174,7 +174,7 @@ describe('a missing file or run', () => {
 
 describe('without a terminal for the confirmation', () => {
   test('demo creates no folder', async () => {
-    const empty = await mkdtemp(join(tmpdir(), 'keyferry-usage-'));
+    const empty = temporaryFolder();
     const result = await runCli(['demo', '--json'], { cwd: empty });
     expect(result.code).toBe(2);
     expect(errorOf(result).code).toBe('confirmation-required');

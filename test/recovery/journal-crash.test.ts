@@ -6,8 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { lockRun } from '../../src/journal/run-lock.ts';
 import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { A_RUN, collect } from '../support/journal/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
+import { aJournal } from '../support/journal/journal-folder.ts';
 import { startJournalProcess } from '../support/journal/journal-processes.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 describe('a journal whose owner is killed', () => {
   it.each([5, 40, 230])('still has all entries that were reported as durable, after %i items', async (items) => {
@@ -34,7 +35,7 @@ describe('a journal whose owner is killed', () => {
 
 describe('the lock of a run', () => {
   it('is held through SIGSTOP, names its holder, and is free after kill -9', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     const owner = startJournalProcess('hold', dir);
     expect(await owner.line(1)).toBe('ready');
     owner.signal('SIGSTOP');

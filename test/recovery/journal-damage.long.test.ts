@@ -18,7 +18,8 @@ import {
   collect,
   planItems,
 } from '../support/journal/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
+import { aJournal } from '../support/journal/journal-folder.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const ITEMS = 800;
 const PAGE_BYTES = 4_096;
@@ -61,7 +62,7 @@ describe('a journal without damage', () => {
     const { dir, journal } = await aJournal();
     await journal.append(aCheck('before the copy'));
     await journal.close();
-    const copy = join(await aFolder(), 'copy');
+    const copy = join(folderOfTest(), 'copy');
     await cp(dir, copy, { recursive: true });
     const later = await opening(dir);
     await later.append(aCheck('after the copy'));
@@ -72,7 +73,7 @@ describe('a journal without damage', () => {
   it('can lack the end of its write-ahead log, because only whole commits are lost', async () => {
     const { dir, journal } = await aJournal();
     for (let n = 0; n < 20; n++) await journal.append(aCheck(`${n}`));
-    const copy = await aFolder();
+    const copy = folderOfTest();
     for (const file of ['journal.db', 'journal.db-wal']) await copyFile(join(dir, file), join(copy, file));
     await journal.close();
     const wal = join(copy, 'journal.db-wal');
@@ -157,7 +158,7 @@ describe('damage that is noticed when a journal is opened', () => {
   });
 
   it('the journal of another run', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     const other = '20260101-000000-000000';
     await (await createJournal({ dir, run: other, head: aHead(other), items: planItems(3) })).close();
     await expect(opening(dir)).rejects.toMatchObject({
@@ -232,7 +233,7 @@ describe('damage that is noticed when the whole journal is verified', () => {
     const used = await pagesInUse(sound);
     for (let page = 2; page <= pages; page += Math.ceil(pages / 25)) {
       if (!used.has(page)) continue;
-      const dir = await aFolder();
+      const dir = folderOfTest();
       const path = join(dir, 'journal.db');
       await copyFile(join(sound, 'journal.db'), path);
       await zero(path, (page - 1) * PAGE_BYTES, PAGE_BYTES);

@@ -14,7 +14,8 @@ import { JournalWriter } from '../../src/journal/sqlite/journal-writer.ts';
 import { createJournal, openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import { openSqlite } from '../../src/storage/sqlite.ts';
 import { A_RUN, aCheck, aHead, anItem, planItems } from '../support/journal/journal-fixtures.ts';
-import { aFolder, aJournal } from '../support/journal/journal-folder.ts';
+import { aJournal } from '../support/journal/journal-folder.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const bulky = (name: string): Entry => ({ kind: 'check', name, result: 'passed', detail: 'x'.repeat(4_000) });
 
@@ -66,7 +67,7 @@ describe('a journal on a full disk', () => {
 
 describe.runIf(canMount())('a journal on a small file system (needs the right to mount)', () => {
   it('is not created if there is no room, and rejects appends when the room is used up', async () => {
-    const disk = await aFolder();
+    const disk = folderOfTest();
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', disk]);
     try {
       const dir = join(disk, 'run');
@@ -95,7 +96,7 @@ describe.runIf(canMount())('a journal on a small file system (needs the right to
   });
 
   it('is reported as unwritable if the disk becomes read-only', async () => {
-    const disk = await aFolder();
+    const disk = folderOfTest();
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=4m', 'tmpfs', disk]);
     try {
       const options = { dir: disk, run: A_RUN };

@@ -14,9 +14,9 @@ import { ApprovalGate, type ApprovalRun, type GateKeeper } from '../../src/workf
 import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
 import { Suspension } from '../../src/workflows/calls/suspension.ts';
 import { aHead, planItems } from '../support/journal/journal-fixtures.ts';
-import { aFolder } from '../support/journal/journal-folder.ts';
 import { aPlanHead } from '../support/journal/report-journal.ts';
 import { type Person, people } from '../support/migration/approval-people.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const { person, remove } = people();
 afterAll(remove);
@@ -34,7 +34,7 @@ async function aGate(options: { readonly isPatient?: boolean; readonly keeper?: 
   const head = aHead();
   const plan = aPlanHead({ approvers: APPROVERS });
   const journal = await createJournal({
-    dir: await aFolder(),
+    dir: folderOfTest(),
     run: head.run,
     head: { ...head, plan },
     items: planItems(1),

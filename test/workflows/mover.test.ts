@@ -10,14 +10,14 @@ import { Mover } from '../../src/workflows/run/mover.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { routePlaybook } from '../support/engine/engine-fakes.ts';
 import { A_RUN, aHead, anItem, planItem } from '../support/journal/journal-fixtures.ts';
-import { aFolder } from '../support/journal/journal-folder.ts';
+import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const items = (names: readonly string[]): PlanItem[] =>
   names.map((name, index) => ({ ...planItem(index), source: { kind: 'file', path: name, size: 1 } }));
 
 /** Moves items with these names, up to eight at the same time. Returns the starts and ends in order. */
 async function moved(names: readonly string[], fails: (index: number) => boolean = () => false): Promise<string[]> {
-  const journal = await createJournal({ dir: await aFolder(), run: A_RUN, head: aHead(), items: items(names) });
+  const journal = await createJournal({ dir: folderOfTest(), run: A_RUN, head: aHead(), items: items(names) });
   const log: string[] = [];
   const moveItem: MoveItem = async (item, onAnswered) => {
     log.push(`+${item.index}`);

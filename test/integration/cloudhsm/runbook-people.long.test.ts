@@ -9,7 +9,7 @@ import { describe, expect, it } from 'vitest';
 import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { type CliResult, lastJson } from '../../support/cli/built-cli.ts';
-import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { aSigner, register, type Signer, signed } from '../../support/cloudhsm/cluster-fixtures.ts';
 import { OfficerAtTerminal, signTokenFile } from '../../support/cloudhsm/quorum-officers.ts';
 import {
@@ -37,7 +37,7 @@ function aFixture(devices: Readonly<Record<string, string>>): Fixture {
   const lines = Object.entries(devices).map(([name, values]) => `  ${name}: { ${values} }`);
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
   for (const folder of ['keys', 'quorum']) mkdirSync(join(dir, folder), { mode: 0o700 });
-  const run = (...args: string[]) => runCli(args, { cwd: dir, env: { NEW_PASSWORD: 'password-of-alice' } });
+  const run = commandsIn(dir, { NEW_PASSWORD: 'password-of-alice' }).run;
   const done = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
     expect(code, `${args.join(' ')}\n${stderr}\n${stdout}`).toBe(0);

@@ -6,7 +6,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type CliResult, lastJson } from '../../support/cli/built-cli.ts';
-import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { playRunbook, runbookOf } from '../../support/cloudhsm/runbook-fixture.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
@@ -27,7 +27,7 @@ function aFixture(): Fixture {
   const device = (name: string) =>
     `  ${name}: { adapter: cloudhsm, driver: simulated, state: state/${name}, nodes: 2 }`;
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', device('old'), device('new'), ''].join('\n'), { mode: 0o600 });
-  const run = (...args: string[]) => runCli(args, { cwd: dir });
+  const run = commandsIn(dir).run;
   const done = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
     expect(code, `${args.join(' ')}\n${stderr}\n${stdout}`).toBe(0);

@@ -15,7 +15,7 @@ import {
   REPOSITORY,
   startCli,
 } from '../../support/cli/built-cli.ts';
-import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'simulated-password';
@@ -47,7 +47,7 @@ function makeFixture(cluster = 'host: there'): Fixture {
   );
   const fixture: Fixture = {
     dir,
-    run: (...args) => runCli(args, { cwd: dir, env }),
+    run: commandsIn(dir, env).run,
     start: (args, more = {}) => startCli(args, { cwd: dir, env: { ...env, ...more } }),
     devices: (settings) =>
       writeFileSync(

@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
-import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { aPair, aSecret, type PairKind, type SecretKind, see, write } from '../../support/modules/object-kinds.ts';
 import { CK, KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
@@ -34,9 +34,7 @@ async function at(place: Place, ...args: readonly string[]) {
     `  parcel: { adapter: parcel, driver: folder, path: ${folder} }`,
   ];
   writeFileSync(join(dir, place, 'devices.yaml'), `${lines.join('\n')}\n`, { mode: 0o600 });
-  const result = await runCli(args, { cwd: join(dir, place), env: { SOFTHSM2_CONF: conf, PIN } });
-  expect(result.code, result.stderr).toBe(0);
-  return result;
+  return await commandsIn(join(dir, place), { SOFTHSM2_CONF: conf, PIN }).exitsWith(0, ...args);
 }
 
 const counts = async (place: Place, ...args: readonly string[]) =>

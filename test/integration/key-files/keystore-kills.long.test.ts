@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { newKeyPair } from '../../../src/keys/new-key-pair.ts';
 import { type SignalAtEntry, startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { keystoreFolder } from '../../support/files/keystore-files.ts';
 import { everyNth } from '../../support/runner/sizes.ts';
 
@@ -37,11 +38,7 @@ async function killed(playbook: 'to-hsm' | 'to-kms', moment: Moment) {
   const signals = [{ signal: 'SIGKILL', isStored: true, ...moment }] as const;
   const first = await startCli(['run', playbook, ...inputs, '--yes', '--allow-plaintext'], { cwd, signals }).result;
   expect(first.signal, first.stderr).toBe('SIGKILL');
-  const succeeds = async (...args: string[]) => {
-    const result = await runCli([...args, '--json'], { cwd });
-    expect(result.code, result.stdout + result.stderr).toBe(0);
-    return result.json;
-  };
+  const succeeds = async (...args: string[]) => (await commandsIn(cwd).exitsWith(0, ...args, '--json')).json;
   const labels = async () => ((await succeeds('keys', 'target')).keys as { label: string }[]).map(({ label }) => label);
   return { cwd, succeeds, labels, inputs };
 }

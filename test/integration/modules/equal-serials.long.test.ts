@@ -3,7 +3,7 @@ import { linkSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
-import { runCli } from '../../support/cli/cli-in-process.ts';
+import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { vendorModule } from '../../support/modules/canary-module.ts';
 import { makeNssToken, type NssToken } from '../../support/modules/nss.ts';
 import { P11_KIT_CLIENT, serveToken } from '../../support/modules/p11-kit.ts';
@@ -25,11 +25,7 @@ function project() {
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
   write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: source\nto: target\n');
   write('make.yaml', playbook(key('pay', true) + key('fixed', false)));
-  const run = async (code: number, ...args: readonly string[]) => {
-    const result = await runCli(args, { cwd: dir, env });
-    expect(result.code, result.stdout + result.stderr).toBe(code);
-    return result;
-  };
+  const run = commandsIn(dir, env).exitsWith;
   const list = (entries: Readonly<Record<string, object>>): void => {
     const common = { adapter: 'pkcs11', driver: 'pkcs11', pin: { env: 'PIN' } };
     const devices = Object.entries(entries).map(([name, entry]) => [name, { ...common, ...entry }]);

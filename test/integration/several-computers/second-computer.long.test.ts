@@ -33,9 +33,9 @@ import {
   succeeded,
 } from '../../support/hosts/shared-fixture.ts';
 import { aCheck, aHead, planItems } from '../../support/journal/journal-fixtures.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { people } from '../../support/migration/approval-people.ts';
 import { keyName } from '../../support/migration/simulated-migration.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -176,7 +176,7 @@ test('a run stops if the database does not come back within five minutes', async
 test('a machine takes only as many keys as it can move in a few seconds, so that few keys wait if it dies', async () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   onTestFinished(() => void vi.useRealTimers());
-  const store = await openRunStore(await aFolder(), {}, (await server.createDatabase()).url(LONG));
+  const store = await openRunStore(folderOfTest(), {}, (await server.createDatabase()).url(LONG));
   const { journal, sharedWork, close } = await store.create({ head: aHead(store.newRunId()), items: planItems(1_000) });
   onTestFinished(close);
   await sharedWork?.open();

@@ -5,8 +5,8 @@ import { startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { STATED } from '../../support/files/listed-data.ts';
 import { PostgresServer } from '../../support/hosts/postgres.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 test('a worker without the file of the migration leaves a retirement to its owner', async () => {
   const server = await PostgresServer.start();
@@ -17,7 +17,7 @@ test('a worker without the file of the migration leaves a retirement to its owne
   await fixture.fill('archive-', 2, { isExportable: false });
   fixture.describe(STATED);
   await fixture.migrate(0, ...journal);
-  const elsewhere = { cwd: await aFolder() };
+  const elsewhere = { cwd: folderOfTest() };
   const worker = ['worker', '--once', '--devices', join(fixture.dir, 'devices.yaml'), ...journal];
 
   for (const command of [

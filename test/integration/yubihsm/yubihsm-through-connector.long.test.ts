@@ -3,10 +3,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { CAPABILITY_NAMES } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { serveConnector } from '../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { atDay } from '../../support/playbooks/playbook-fixture.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { setAudit, WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { DeviceClient, loginAs } from '../../support/yubihsm/yubihsm-device-client.ts';
 
@@ -20,7 +20,7 @@ async function served(login = '0001') {
   const settings = `url: "${server.url}", authentication-key: "${login}", password: { env: PASSWORD }`;
   const source = `  source: { adapter: yubihsm, driver: connector, ${settings} }\n`;
   // A simulated target would not count, because a device behind a connector is not simulated for keyferry.
-  const { module, conf, pin } = makeSoftHsmToken({ dir: await aFolder(), label: 'target' });
+  const { module, conf, pin } = makeSoftHsmToken({ dir: folderOfTest(), label: 'target' });
   const target = `  target: { adapter: pkcs11, driver: pkcs11, module: ${module}, token: target, pin: { env: PIN } }\n`;
   const fixture = new MigrationFixture(source + target, { PASSWORD: 'password', PIN: pin, SOFTHSM2_CONF: conf });
   return { fixture, connect: () => DeviceClient.open(device) };

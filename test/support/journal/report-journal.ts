@@ -1,13 +1,10 @@
-/** Creates the journal of a finished run with keys, for tests of views and reports. */
-import { mkdtemp } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Entry } from '../../../src/journal/entry.ts';
 import type { Journal } from '../../../src/journal/journal.ts';
 import { createJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
 import { type KeyRecord, labelHex } from '../../../src/keys/key-record.ts';
 import { PLAN_FORMAT, type PlanHead, type PlanItem } from '../../../src/plan-model/model.ts';
 import { openHome } from '../../../src/storage/home.ts';
+import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export const REPORT_RUN = '20261122-101530-abc123';
 
@@ -88,10 +85,7 @@ export async function aReportJournal(
 ): Promise<Journal> {
   let now = Date.UTC(2026, 10, 22, 10, 15, 30);
   const journal = await createJournal({
-    dir:
-      home === undefined
-        ? await mkdtemp(join(tmpdir(), 'keyferry-report-'))
-        : await (await openHome(home)).createRun(REPORT_RUN),
+    dir: home === undefined ? temporaryFolder() : await (await openHome(home)).createRun(REPORT_RUN),
     run: REPORT_RUN,
     head: { kind: 'run', run: REPORT_RUN, plan: aPlanHead(plan), version: '0.1.0' },
     items,

@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs';
 import { afterAll } from 'vitest';
 import type { CliResult } from '../cli/built-cli.ts';
-import { runCli } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
 import { type SimulatedMigration, type SimulatedOptions, simulatedMigration } from './simulated-migration.ts';
 
 /** To be called at the top of a test file. */
@@ -21,7 +21,7 @@ export function migrationBenches(): (options: SimulatedOptions) => Promise<Simul
 }
 
 export const keyferry = ({ dir }: SimulatedMigration, ...args: string[]): Promise<CliResult> =>
-  runCli(args, { cwd: dir });
+  commandsIn(dir).run(...args);
 
 export const runsOf = async (
   bench: SimulatedMigration,

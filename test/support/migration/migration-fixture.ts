@@ -4,10 +4,10 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect } from 'vitest';
+import { afterAll } from 'vitest';
 import type { MigrationDocument } from '../../../src/report/documents.ts';
-import type { CliResult } from '../cli/built-cli.ts';
-import { runCli } from '../cli/cli-in-process.ts';
+import type { Said } from '../cli/cli-in-process.ts';
+import { commandsIn, commandsThrough, type FolderCommands } from '../cli/folder-commands.ts';
 import { workbookOf } from '../files/workbooks.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
@@ -24,11 +24,11 @@ export const trusting = (...keys: readonly string[]): string =>
 
 export class MigrationFixture {
   readonly dir = folderOfTest();
-  readonly #env: Readonly<Record<string, string>>;
+  readonly #commands: FolderCommands;
 
   /** `devices` are the entries `source` and `target` of the devices file. */
   constructor(devices = simulated('source', 'pkcs11') + simulated('target', 'pkcs11'), env = {}) {
-    this.#env = env;
+    this.#commands = commandsIn(this.dir, env);
     for (const name of APPROVERS) {
       const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
       this.write(`${name}.key`, privateKey.export({ format: 'pem', type: 'pkcs8' }));
@@ -55,14 +55,13 @@ export class MigrationFixture {
     this.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${lines}\n`);
   }
 
-  keyferry(...args: readonly string[]): Promise<CliResult> {
-    return runCli(args, { cwd: this.dir, env: this.#env });
+  keyferry(...args: readonly string[]): Promise<Said> {
+    return this.#commands.run(...args);
   }
 
-  async json<Result = Record<string, unknown>>(code: number, ...args: readonly string[]): Promise<Result> {
-    const result = await this.keyferry(...args, '--json');
-    expect([args, result.code], result.stdout + result.stderr).toEqual([args, code]);
-    return JSON.parse(result.stdout || (result.stderr.trimEnd().split('\n').at(-1) ?? ''));
+  json<Result = Record<string, unknown>>(code: number, ...args: readonly string[]): Promise<Result> {
+    // A subclass may replace `keyferry`.
+    return commandsThrough((...all) => this.keyferry(...all)).json(code, ...args);
   }
 
   migrate(code: number, ...args: readonly string[]): Promise<MigrationDocument> {

@@ -5,7 +5,7 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPOSITORY } from '../cli/built-cli.ts';
-import { runCli } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
 import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export interface SimulatedKey {
@@ -54,8 +54,8 @@ export async function simulatedMigration(options: SimulatedOptions): Promise<Sim
   writeFileSync(join(dir, 'playbook.yaml'), (options.edit ?? ((text) => text))(playbook));
   const share = ['--nonextractable-share', String(options.nonextractableShare ?? 0)];
   const fill = ['simulator', 'fill', 'classic', '--count', String(options.count), '--prefix', 'payments-', ...share];
-  const filled = await runCli([...fill, '--type', options.type ?? 'aes-256'], { cwd: dir });
-  if (filled.code !== 0) throw new Error(filled.stderr);
+  const { exitsWith, json } = commandsIn(dir);
+  await exitsWith(0, ...fill, '--type', options.type ?? 'aes-256');
   devices({
     ...(options.classic === undefined ? {} : { classic: options.classic }),
     ...(options.cluster === undefined ? {} : { cluster: options.cluster }),
@@ -63,11 +63,8 @@ export async function simulatedMigration(options: SimulatedOptions): Promise<Sim
   return {
     dir,
     devices,
-    keys: async (device) => {
-      const listed = await runCli(['keys', device, '--json', '--home', join(dir, 'looking')], { cwd: dir });
-      if (listed.code !== 0) throw new Error(listed.stderr);
-      return (JSON.parse(listed.stdout) as { keys: SimulatedKey[] }).keys;
-    },
+    keys: async (device) =>
+      (await json<{ keys: SimulatedKey[] }>(0, 'keys', device, '--home', join(dir, 'looking'))).keys,
   };
 }
 

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { lastJson } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
 import { atDay } from '../playbooks/playbook-fixture.ts';
 import { temporaryFolder } from '../runner/temporary-folder.ts';
 import { people } from './approval-people.ts';
@@ -31,6 +32,7 @@ const signed = (command: string | null): string | null => command?.replace('says
 
 export class WholeMigration {
   readonly dir = temporaryFolder();
+  readonly #commands = commandsIn(this.dir);
   readonly #job: Job;
   readonly #people = people();
   /**
@@ -49,9 +51,7 @@ export class WholeMigration {
   }
 
   async keyferry(...args: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await runCli(args, { cwd: this.dir });
-    expect([args, code, code === 0 ? '' : stderr]).toEqual([args, 0, '']);
-    return stdout;
+    return (await this.#commands.exitsWith(0, ...args)).stdout;
   }
 
   async begin(): Promise<void> {
@@ -94,9 +94,8 @@ export class WholeMigration {
   async destroy(next: string | null): Promise<void> {
     const [, , ...args] = wordsOf(next);
     expect(await this.#readPlan(args)).toBe(String(this.#job.keys));
-    const waiting = await runCli(['run', ...args, '--yes', '--json'], { cwd: this.dir });
-    expect(waiting.code).toBe(4);
-    const { run, requests } = lastJson(await runCli(['approval-request', '--json'], { cwd: this.dir }));
+    await this.#commands.exitsWith(4, 'run', ...args, '--yes', '--json');
+    const { run, requests } = lastJson(await this.#commands.run('approval-request', '--json'));
     for (const { approver, file } of requests as { approver: string; file: string }[]) {
       const path = join(this.dir, `${approver}.sig`);
       writeFileSync(path, this.#people.person(approver).sign(this.read(file)));
@@ -107,7 +106,7 @@ export class WholeMigration {
 
   /** Reads every screen and page, and compares them. Returns what the overview says. */
   async look(): Promise<Seen> {
-    const seen = lastJson(await runCli(['overview', '--json'], { cwd: this.dir })) as unknown as Seen;
+    const seen = lastJson(await this.#commands.run('overview', '--json')) as unknown as Seen;
     const { total, counts, sentence, attention } = seen;
     expect(total).toBe(this.#job.keys);
     expect(Object.values(counts).reduce((sum, each) => sum + each, 0)).toBe(total);
@@ -146,7 +145,7 @@ export class WholeMigration {
    */
   async #checkPaper(page: string): Promise<void> {
     const printed = page.slice(0, page.indexOf('All keys'));
-    const { stdout } = await runCli(['overview', '--json', '--items'], { cwd: this.dir });
+    const { stdout } = await this.#commands.run('overview', '--json', '--items');
     const { items } = JSON.parse(stdout) as { items: { label: string; place: string }[] };
     const exceptions = items.filter(({ place }) => ['cannotLeave', 'openData', 'replaced', 'toDo'].includes(place));
     for (const { label } of exceptions) expect(printed).toContain(label);
@@ -156,7 +155,7 @@ export class WholeMigration {
 
   /** The survey asks the devices. It must not call a key finished if the overview says that something is open. */
   async #checkSurvey(counts: Seen['counts']): Promise<void> {
-    const { stdout } = await runCli(['survey', 'classic', '--to', 'cluster', '--json'], { cwd: this.dir });
+    const { stdout } = await this.#commands.run('survey', 'classic', '--to', 'cluster', '--json');
     const { summary } = JSON.parse(stdout) as { summary: Record<string, number> };
     const open = (counts.cannotLeave ?? 0) + (counts.openData ?? 0) + (counts.toDo ?? 0);
     expect(summary).toMatchObject({ nothing: this.#job.keys - open - (counts.destroyed ?? 0), decide: 0 });

@@ -2,7 +2,6 @@
 import { type MakePlanOptions, makePlan } from '../../../src/plan/make-plan.ts';
 import type { Plan, PlanItem } from '../../../src/plan-model/model.ts';
 import { type FakeDevice, type FakeDeviceOptions, fakeDevice } from '../engine/fake-device.ts';
-import { folderOfTest } from '../runner/test-folders.ts';
 import { aPlaybook } from './plan-playbook.ts';
 
 export const SALT = new Uint8Array(16).fill(7);
@@ -20,11 +19,6 @@ export interface MadePlan {
   readonly source: FakeDevice;
   readonly target: FakeDevice;
   readonly devices: MakePlanOptions['devices'];
-}
-
-export function aFolder(): string {
-  const folder = folderOfTest();
-  return folder;
 }
 
 export const theFakes = (setup: Pick<PlanSetup, 'source' | 'target'>): { source: FakeDevice; target: FakeDevice } => ({

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { CKA } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { type CliResult, REPOSITORY } from '../cli/built-cli.ts';
-import { runCli } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
 import { OfficerAtTerminal } from '../cloudhsm/quorum-officers.ts';
 import { EncryptedFiles } from '../files/encrypted-files.ts';
 import { CertificateAuthority } from '../migration/certificate-authority.ts';
@@ -28,6 +28,7 @@ export const devicesFiles = files.filter((name) => name.startsWith('devices.'));
 export class PlaybookFixture {
   readonly dir = folderOfTest();
   devices = 'devices.yaml';
+  readonly #commands = commandsIn(this.dir, { NEW_PASSWORD: 'correct-horse', WRAP_KEY: '5a'.repeat(32) });
   readonly #officer = new OfficerAtTerminal(join(this.dir, 'simulated/users-cluster'), {
     login: 'simulated-password',
     typed: 'correct-horse',
@@ -44,10 +45,7 @@ export class PlaybookFixture {
   }
 
   keyferry(...args: string[]): Promise<CliResult> {
-    return runCli([...args, '-d', this.devices], {
-      cwd: this.dir,
-      env: { NEW_PASSWORD: 'correct-horse', WRAP_KEY: '5a'.repeat(32) },
-    });
+    return this.#commands.run(...args, '-d', this.devices);
   }
 
   async json(...args: string[]): Promise<Record<string, unknown>> {

@@ -1,7 +1,7 @@
 /**
  * Reads a TypeScript file as text: the modules that it imports, and its code without comments and the contents of
- * strings. TypeScript 7 has no JavaScript API. So this file has its own scanner, which knows comments, quotes,
- * templates and regular expressions, but not the grammar.
+ * strings. This file has its own scanner, which knows comments, quotes, templates and regular expressions, but not the
+ * grammar.
  */
 
 export interface ImportUse {

@@ -3,8 +3,9 @@ import { chmod, cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
-import { runCli, type Said } from '../cli/cli-in-process.ts';
-import { aFolder } from '../journal/journal-folder.ts';
+import type { Said } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 const SAMPLES = fileURLToPath(new URL('../../stored/samples/', import.meta.url));
 
@@ -39,7 +40,7 @@ export const done = (migrated: number, skipped = 0) => ({
 
 /** Only inside of a test. `name` is a folder in test/stored/samples. */
 export async function openSample(name: string, env: Readonly<Record<string, string>> = {}): Promise<StoredSample> {
-  const dir = await aFolder();
+  const dir = folderOfTest();
   await cp(join(SAMPLES, name), dir, { recursive: true });
   // git does not store permissions, and keyferry refuses folders that others can write to.
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true }))
@@ -48,12 +49,8 @@ export async function openSample(name: string, env: Readonly<Record<string, stri
 }
 
 function sampleIn(dir: string, env: Readonly<Record<string, string>>): StoredSample {
-  const run = (...args: readonly string[]) => runCli(args, { cwd: dir, env });
-  const json: StoredSample['json'] = async (...args) => {
-    const result = await run(...args, '--json');
-    expect(result.code, `${args.join(' ')}\n${result.stderr}${result.stdout}`).toBe(0);
-    return result.json;
-  };
+  const { run, exitsWith } = commandsIn(dir, env);
+  const json: StoredSample['json'] = async (...args) => (await exitsWith(0, ...args, '--json')).json;
   const keys = async (device: string) => (await json('keys', device)).keys as readonly ListedKey[];
   return {
     dir,
@@ -64,8 +61,8 @@ function sampleIn(dir: string, env: Readonly<Record<string, string>>): StoredSam
       (await keys(device)).map((key) => [key.label, key.class, key.id, key.kcv].join('/')).sort(),
     within: (folder) => sampleIn(join(dir, folder), env),
     expect: async (output, ...args) => {
-      const { code, stdout, stderr } = await run(...args);
-      expect({ code, output: stdout + stderr }).toEqual({ code: 0, output: expect.stringMatching(output) });
+      const { stdout, stderr } = await exitsWith(0, ...args);
+      expect(stdout + stderr).toMatch(output);
     },
   };
 }

@@ -11,8 +11,8 @@ import { openSession } from '../../../src/index.ts';
 import type { OpenWorkDocument } from '../../../src/report/documents.ts';
 import { REPOSITORY } from '../cli/built-cli.ts';
 import { runCli } from '../cli/cli-in-process.ts';
-import { aFolder } from '../journal/journal-folder.ts';
 import { playbooks } from '../playbooks/playbook-fixture.ts';
+import { folderOfTest } from '../runner/test-folders.ts';
 
 /** The entries of each command, playbook, action or output, by its name. */
 export type Entries = Readonly<Record<string, readonly string[]>>;
@@ -125,7 +125,7 @@ export function actionArguments(): Declared {
  * and the numbered columns of each CSV output. Only inside of a test.
  */
 export async function outputFields(lines: Record<'json' | 'csv', readonly string[]>): Promise<Record<string, Entries>> {
-  const cwd = await aFolder();
+  const cwd = folderOfTest();
   const write = (name: string, text: string | Buffer): void => writeFileSync(join(cwd, name), text, { mode: 0o600 });
   const device = (name: string): string => `  ${name}: { adapter: pkcs11, driver: simulated, state: ${name} }\n`;
   write('devices.yaml', `devices:\n${device('source')}${device('target')}`);
@@ -188,7 +188,7 @@ export async function exportedValues(): Promise<Entries> {
     const values = Object.entries(await import(join(REPOSITORY, file)));
     entries[join('keyferry', name)] = values.map(([key, value]) => `${key}: ${typeof value}`);
   }
-  const devices = join(await aFolder(), 'devices.yaml');
+  const devices = join(folderOfTest(), 'devices.yaml');
   writeFileSync(devices, 'devices:\n  source: { adapter: pkcs11, driver: simulated }\n', { mode: 0o600 });
   return { ...entries, 'a session': Object.keys(await openSession({ devices })) };
 }

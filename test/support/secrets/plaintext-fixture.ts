@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CliResult, REPOSITORY } from '../cli/built-cli.ts';
-import { runCli } from '../cli/cli-in-process.ts';
+import { commandsIn } from '../cli/folder-commands.ts';
 import { fixtureAt, keysOn, type SeenKey } from '../engine/engine-fixture.ts';
 import type { SimulatedKey } from '../migration/simulated-migration.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
@@ -31,15 +31,12 @@ export function plaintextFixture(devices: Readonly<Record<string, string>>): Pla
   );
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
   mkdirSync(join(dir, 'keys'), { mode: 0o700 });
-  const run = (...args: string[]) => runCli(args, { cwd: dir });
+  const { run, json } = commandsIn(dir);
   return {
     dir,
     run,
-    keys: async (device) => {
-      const listed = await run('keys', device, '--json', '--home', join(dir, 'looking'));
-      if (listed.code !== 0) throw new Error(listed.stderr);
-      return (JSON.parse(listed.stdout) as { keys: SimulatedKey[] }).keys;
-    },
+    keys: async (device) =>
+      (await json<{ keys: SimulatedKey[] }>(0, 'keys', device, '--home', join(dir, 'looking'))).keys,
     seen: (device) => keysOn({ ...fixtureAt(dir), state: () => join(dir, 'state', device) }, 'cluster'),
     keyFile: (name, bytes) => {
       const path = join(dir, 'keys', name);

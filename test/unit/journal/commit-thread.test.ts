@@ -7,7 +7,8 @@ import { CommitThread } from '../../../src/journal/sqlite/commit-thread.ts';
 import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
 import { A_RUN, aCall, aCheck, anIntent, anItem, anOutcome, collect } from '../../support/journal/journal-fixtures.ts';
-import { aFolder, aJournal } from '../../support/journal/journal-folder.ts';
+import { aJournal } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const row = (seq: number, more: Partial<EntryRow> = {}): EntryRow => ({
   seq,
@@ -70,7 +71,7 @@ describe('the thread that commits', () => {
   });
 
   it('does not start for a journal that cannot be opened', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     expect(await CommitThread.start({ path: join(dir, 'journal.db'), run: A_RUN, dir })).toBeNull();
   });
 });

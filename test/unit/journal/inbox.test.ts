@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { type Inbox, openInbox, postToInbox } from '../../../src/journal/inbox.ts';
 import type { InboxMessage } from '../../../src/journal/owned-run.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const cancel = (by: string) => ({ kind: 'cancel', by }) as const;
 
@@ -16,7 +16,7 @@ async function readAll(inbox: Inbox): Promise<InboxMessage[]> {
 
 describe('the inbox of a run', () => {
   it('returns each message once, in order, including those that came before its owner', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await postToInbox(dir, cancel('early'));
     const inbox = await openInbox(dir);
     await postToInbox(dir, cancel('second'));
@@ -31,7 +31,7 @@ describe('the inbox of a run', () => {
   });
 
   it('is refused if a newer version wrote it, because this one would delete unknown messages', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await postToInbox(dir, cancel('operator'));
     const database = openSqlite({ path: join(dir, 'inbox.db') });
     database.exec('PRAGMA user_version = 2');
@@ -43,7 +43,7 @@ describe('the inbox of a run', () => {
   });
 
   it('gives a message to the next owner if its owner crashes while it handles the message', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await postToInbox(dir, cancel('operator'));
     const crashed = await openInbox(dir);
     await new Promise<void>((begun) => {
@@ -59,7 +59,7 @@ describe('the inbox of a run', () => {
   });
 
   it('keeps a message that cannot be handled, and hands over the later ones', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     for (const by of ['first', 'second', 'third']) await postToInbox(dir, cancel(by));
     const inbox = await openInbox(dir);
     const handled: unknown[] = [];
@@ -74,7 +74,7 @@ describe('the inbox of a run', () => {
   });
 
   it('takes messages from many senders at the same time', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     const names = Array.from({ length: 20 }, (_, n) => `poster ${n}`);
     await Promise.all(names.map((name) => postToInbox(dir, cancel(name))));
     const inbox = await openInbox(dir);
@@ -84,13 +84,13 @@ describe('the inbox of a run', () => {
   });
 
   it('can be read only by its owner', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await postToInbox(dir, cancel('operator'));
     expect((await stat(join(dir, 'inbox.db'))).mode & 0o777).toBe(0o600);
   });
 
   it('skips invalid messages', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     const inbox = await openInbox(dir);
     const database = openSqlite({ path: join(dir, 'inbox.db') });
     for (const text of [
@@ -108,7 +108,7 @@ describe('the inbox of a run', () => {
   });
 
   it('refuses a missing folder, a file that is not a database, and a message that is too long', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await expect(postToInbox(join(dir, 'gone'), cancel('x'))).rejects.toMatchObject({ code: 'state-unwritable' });
     await expect(postToInbox(dir, cancel('x'.repeat(70_000)))).rejects.toThrow(/characters/);
     await writeFile(join(dir, 'inbox.db'), 'not a database\n'.repeat(100));

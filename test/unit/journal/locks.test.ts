@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { lockRun } from '../../../src/journal/run-lock.ts';
 import { refreshRun } from '../../../src/journal/run-store.ts';
 import { A_RUN } from '../../support/journal/journal-fixtures.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 describe('the lock of a run', () => {
   it('is refused while another owner has it, and names the owner', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     expect(await refreshRun(dir, 'a-run')).toBe(false);
     const lock = await lockRun(dir, A_RUN);
     expect(await refreshRun(dir, 'a-run')).toBe(true);
@@ -21,7 +21,7 @@ describe('the lock of a run', () => {
   });
 
   it('goes to only one of many who ask at the same time', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     const results = await Promise.allSettled(Array.from({ length: 10 }, () => lockRun(dir, A_RUN)));
     const locks = results.filter((result) => result.status === 'fulfilled');
     expect(locks).toHaveLength(1);
@@ -29,7 +29,7 @@ describe('the lock of a run', () => {
   });
 
   it('is refused if the folder does not exist', async () => {
-    const dir = join(await aFolder(), 'missing');
+    const dir = join(folderOfTest(), 'missing');
     await expect(lockRun(dir, A_RUN)).rejects.toMatchObject({ code: 'state-unwritable' });
   });
 });

@@ -14,7 +14,8 @@ import {
   planItem,
   planItems,
 } from '../../support/journal/journal-fixtures.ts';
-import { aFolder, aJournal } from '../../support/journal/journal-folder.ts';
+import { aJournal } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const NOTHING = { total: 10, pending: 10, migrated: 0, skipped: 0, failed: 0, needsAttention: 0 };
 
@@ -61,13 +62,13 @@ describe('a new journal', () => {
     ['come out of order', [planItem(0), planItem(2)]],
     ['come twice', [planItem(0), planItem(0)]],
   ])('is refused and leaves nothing if its items %s', async (_, items) => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await expect(createJournal({ dir, run: A_RUN, head: aHead(), items })).rejects.toThrow(/in place 1/);
     expect(await readdir(dir)).toEqual([]);
   });
 
   it('is refused if the head belongs to another run', async () => {
-    const dir = await aFolder();
+    const dir = folderOfTest();
     await expect(createJournal({ dir, run: 'other', head: aHead(), items: planItems(1) })).rejects.toThrow(/other/);
     expect(await readdir(dir)).toEqual([]);
   });

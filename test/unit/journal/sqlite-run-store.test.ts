@@ -6,10 +6,10 @@ import type { InboxMessage } from '../../../src/journal/owned-run.ts';
 import { openRunStore } from '../../../src/journal/run-store.ts';
 import { openHome } from '../../../src/storage/home.ts';
 import { aCheck, aHead, planItems } from '../../support/journal/journal-fixtures.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 async function aStore() {
-  const path = join(await aFolder(), 'home');
+  const path = join(folderOfTest(), 'home');
   return { path, store: await openRunStore(path), home: await openHome(path) };
 }
 
@@ -34,7 +34,7 @@ describe('the runs of a state directory', () => {
   });
 
   it('close their inbox and release their lock even if the journal cannot be closed', async () => {
-    const path = join(await aFolder(), 'home');
+    const path = join(folderOfTest(), 'home');
     let isFull = false;
     const store = await openRunStore(path, {
       onWrite: () => {

@@ -5,11 +5,11 @@ import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { openSqlite, sqliteCode, stateError, withoutExperimentalWarning } from '../../../src/storage/sqlite.ts';
 import { createPrivateFile } from '../../../src/storage/write-file.ts';
 
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 describe('SQLite', () => {
   const openFile = async (readOnly = false) => {
-    const path = join(await aFolder(), 'a.db');
+    const path = join(folderOfTest(), 'a.db');
     createPrivateFile(path);
     return { path, database: openSqlite({ path, readOnly }) };
   };
@@ -63,7 +63,7 @@ describe('SQLite', () => {
   });
 
   it('names a file that is not a database', async () => {
-    const path = join(await aFolder(), 'a.db');
+    const path = join(folderOfTest(), 'a.db');
     await writeFile(path, 'not a database\n'.repeat(100));
     const database = openSqlite({ path });
     expect(sqliteCode(thrownBy(() => database.exec('SELECT * FROM sqlite_schema')))).toBe('SQLITE_NOTADB');

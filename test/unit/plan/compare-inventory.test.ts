@@ -7,8 +7,9 @@ import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../../../src/plan/saved/compare-inventory.ts';
 import { type FakeDeviceOptions, type FakeKey, fakeDevice } from '../../support/engine/fake-device.ts';
-import { aFolder, type PlanSetup, planned } from '../../support/playbooks/plan-making.ts';
+import { type PlanSetup, planned } from '../../support/playbooks/plan-making.ts';
 import { aPlaybook, literal, ofKey, PLACE } from '../../support/playbooks/plan-playbook.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const keys: FakeKey[] = [
   { label: 'a', id: '01' },
@@ -151,7 +152,7 @@ describe('changes of the source since the plan', () => {
 });
 
 test('changes since the plan include files that are larger, missing or new', async () => {
-  const folder = aFolder();
+  const folder = folderOfTest();
   for (const name of ['a.bin', 'b.bin', 'c.bin']) writeFileSync(join(folder, name), 'x');
   const over = {
     kind: 'files' as const,

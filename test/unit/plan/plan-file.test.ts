@@ -4,7 +4,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { isPlanFile, readPlanFile, writePlanFile } from '../../../src/plan/saved/plan-file.ts';
 import { ItemsHash, itemLine } from '../../../src/plan-model/digest.ts';
 import type { PlanItem } from '../../../src/plan-model/model.ts';
-import { aFolder, type MadePlan, planned } from '../../support/playbooks/plan-making.ts';
+import { type MadePlan, planned } from '../../support/playbooks/plan-making.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const keys = [
   { label: 'a', id: '01' },
@@ -21,7 +22,7 @@ let path: string;
 let made: MadePlan;
 
 beforeEach(async () => {
-  folder = aFolder();
+  folder = folderOfTest();
   path = join(folder, 'friday.plan');
   made = await planned({ source: { keys } });
 });

@@ -7,7 +7,7 @@ import { createCelEnvironment } from '../../../src/playbook/cel-environment.ts';
 import { compileCondition } from '../../../src/playbook/condition.ts';
 import type { Expression, Playbook, Step } from '../../../src/playbook/model.ts';
 import { fromJson, Problems } from '../../../src/playbook/source-tree.ts';
-import { aFolder, planned } from '../../support/playbooks/plan-making.ts';
+import { planned } from '../../support/playbooks/plan-making.ts';
 import {
   ACTIONS,
   anAction,
@@ -21,6 +21,7 @@ import {
   PLACE,
   theKey,
 } from '../../support/playbooks/plan-playbook.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const keys = [{ label: 'a' }];
 
@@ -202,7 +203,7 @@ describe('files that steps name', () => {
     });
 
   test('must exist if a step reads them', async () => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     writeFileSync(join(folder, 'in.pem'), 'x');
     expect((await planned({ playbook: reads(join(folder, 'in.pem')) })).plan.head.blocks).toEqual([]);
     expect((await planned({ playbook: reads(join(folder, 'no.pem')) })).plan.head.blocks.join()).toContain(
@@ -212,7 +213,7 @@ describe('files that steps name', () => {
   });
 
   test('must hold a public key if the playbook reads one', async () => {
-    const path = join(aFolder(), 'key.pem');
+    const path = join(folderOfTest(), 'key.pem');
     const read = aStep('file', ACTIONS.read, {
       block: 'prepare',
       with: { path: literal(path), as: literal('public-key') },
@@ -226,7 +227,7 @@ describe('files that steps name', () => {
   });
 
   test('need an existing folder if a step writes them', async () => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     expect((await planned({ playbook: writes(join(folder, 'out')) })).plan.head.blocks).toEqual([]);
     expect((await planned({ playbook: writes(join(folder, 'no', 'out')) })).plan.head.blocks.join()).toContain(
       'keyferry cannot write to the folder',
@@ -234,7 +235,7 @@ describe('files that steps name', () => {
   });
 
   test('need not exist yet if the playbook writes them itself', async () => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     const path = literal(join(folder, 'made'));
     const playbook = aPlaybook({
       prepare: [

@@ -1,5 +1,4 @@
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Entry } from '../../../src/journal/entry.ts';
@@ -8,9 +7,10 @@ import { openHome } from '../../../src/storage/home.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
 import { keyferry } from '../../support/cli/cli-in-process.ts';
 import { aCall, anIntent, anItem, anOutcome } from '../../support/journal/journal-fixtures.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { startJournalProcess } from '../../support/journal/journal-processes.ts';
 import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../support/journal/report-journal.ts';
+import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 /** The last entries of a process that was killed while it moved keys. */
 const AT_WORK: readonly Entry[] = [
@@ -20,7 +20,7 @@ const AT_WORK: readonly Entry[] = [
 
 describe('a run whose process was killed', () => {
   test('is owned while the process lives and paused afterwards, in every command that shows it', async () => {
-    const home = await aFolder();
+    const home = folderOfTest();
     await (await aReportJournal([aPlanItem(0, aRecord('payments-1'))], AT_WORK, home)).close();
     const shown = async (...command: string[]) => (await keyferry([...command, '--json', '--home', home])).json;
     const runs = async () => (await shown('runs')).runs;
@@ -45,7 +45,7 @@ describe('a run whose process was killed', () => {
 describe('the name of a run', () => {
   let home = '';
   beforeAll(async () => {
-    home = await mkdtemp(join(tmpdir(), 'keyferry-names-'));
+    home = temporaryFolder();
     for (const run of ['20261122-101530-abc123', '20261122-101530-abd999', '20261123-080000-000000'])
       await writeFile(join(await (await openHome(home)).createRun(run), 'journal.db'), '');
   });
@@ -82,7 +82,7 @@ describe('a journal that somebody changed with SQL', () => {
   const KEYS = 500;
   let sound: string;
   beforeAll(async () => {
-    sound = await mkdtemp(join(tmpdir(), 'keyferry-altered-'));
+    sound = temporaryFolder();
     const keys = Array.from({ length: KEYS }, (_, index) => aPlanItem(index, aRecord(`payments-${index}`)));
     const journal = await aReportJournal(keys, AT_WORK, sound);
     // The last key is still to be moved. All that is altered below is older than the newest 1,000 entries.
@@ -119,7 +119,7 @@ describe('a journal that somebody changed with SQL', () => {
       'the columns of entry 100',
     ],
   ])('is refused by resume, cancel and verify: %s', async (_, statement, found) => {
-    const home = join(await aFolder(), 'home');
+    const home = join(folderOfTest(), 'home');
     await cp(sound, home, { recursive: true });
     const database = openSqlite({ path: join(home, 'runs', REPORT_RUN, 'journal.db') });
     database.exec(statement);
@@ -132,7 +132,7 @@ describe('a journal that somebody changed with SQL', () => {
   });
 
   test('is reported as damaged, not as finished, by a resume without a run name', async () => {
-    const home = join(await aFolder(), 'home');
+    const home = join(folderOfTest(), 'home');
     await cp(sound, home, { recursive: true });
     const database = openSqlite({ path: join(home, 'runs', REPORT_RUN, 'journal.db') });
     database.exec('UPDATE entries SET item = 1 WHERE seq = (SELECT max(seq) FROM entries)');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { readOldState } from '../../../src/simulators/old-state.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 function uint32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
@@ -22,7 +22,7 @@ function mark(position: number): Buffer {
 
 /** The records of a log with this content. */
 async function recordsOf(name: string, ...parts: readonly Uint8Array[]): Promise<Readonly<Record<string, unknown>>> {
-  const path = join(await aFolder(), name);
+  const path = join(folderOfTest(), name);
   await writeFile(path, Buffer.concat(parts));
   return Object.fromEntries(readOldState(path));
 }
@@ -126,7 +126,7 @@ describe('the newest state of', () => {
   });
 
   test('a cluster has the keys for its attestations', async () => {
-    const folder = await aFolder();
+    const folder = folderOfTest();
     await writeFile(join(folder, 'cluster.json'), '{"id":"cluster-1","maskingKey":"ab"}');
     await writeFile(join(folder, 'attestation.json'), '{"root":"PEM"}');
     const records = readOldState(join(folder, 'cluster.json'));

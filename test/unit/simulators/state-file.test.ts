@@ -12,8 +12,8 @@ import {
 } from '../../../src/simulators/state-file.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { openSqlite } from '../../../src/storage/sqlite.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { aModule } from '../../support/pkcs11/cryptoki-module.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const node = { id: 1, address: '10.0.0.1' };
 const DEVICES: Readonly<Record<string, (stateDir: string) => Promise<{ close(): unknown }>>> = {
@@ -34,7 +34,7 @@ describe.each(Object.keys(DEVICES))('the state of a simulated device: %s', (kind
 
   /** Opens and closes a new device, then replaces its files. */
   async function spoiled(spoil: (path: string) => Promise<void>): Promise<string> {
-    const stateDir = join(await aFolder(), 'state');
+    const stateDir = join(folderOfTest(), 'state');
     await (await open(stateDir))?.close();
     const files = (await readdir(stateDir)).filter((name) => name.endsWith('.db'));
     expect(files).not.toEqual([]);
@@ -57,7 +57,7 @@ describe.each(Object.keys(DEVICES))('the state of a simulated device: %s', (kind
   });
 
   test('is refused, and stays as it is, if a newer version wrote it', async () => {
-    const stateDir = join(await aFolder(), 'state');
+    const stateDir = join(folderOfTest(), 'state');
     await (await open(stateDir))?.close();
     for (const name of (await readdir(stateDir)).filter((file) => file.endsWith('.db'))) {
       const path = join(stateDir, name);
@@ -76,7 +76,7 @@ describe.each(Object.keys(DEVICES))('the state of a simulated device: %s', (kind
 });
 
 test('neither the README of a state folder nor an error advises to delete the folder with the keys', async () => {
-  const stateDir = await aFolder();
+  const stateDir = folderOfTest();
   prepareStateDir(stateDir);
   const readme = await readFile(join(stateDir, 'README'), 'utf8');
   expect(readme).toContain('name a new folder');
@@ -96,7 +96,7 @@ describe('a state file', () => {
   const put = ({ file }: Opened, id: string, value: string): void => file.change((write) => write(id, value));
 
   test('gives each process every record once, and a new process only the last value of each record', async () => {
-    const stateDir = await aFolder();
+    const stateDir = folderOfTest();
     const [one, other] = [open(stateDir), open(stateDir)];
     put(one, 'a', '1');
     put(other, 'b', '1');
@@ -110,7 +110,7 @@ describe('a state file', () => {
   });
 
   test('takes all records of a change or none', async () => {
-    const stateDir = await aFolder();
+    const stateDir = folderOfTest();
     const opened = open(stateDir);
     const failing = () =>
       opened.file.change((write) => {
@@ -124,7 +124,7 @@ describe('a state file', () => {
   });
 
   test('is not locked between two calls', async () => {
-    const stateDir = await aFolder();
+    const stateDir = folderOfTest();
     const opened = open(stateDir);
     for (const id of ['a', 'b', 'c']) put(opened, id, 'x'.repeat(5_000));
     open(stateDir).file.refresh();
@@ -135,7 +135,7 @@ describe('a state file', () => {
   });
 
   test('can be used by one process only', async () => {
-    const stateDir = await aFolder();
+    const stateDir = folderOfTest();
     const { file } = open(stateDir, { isExclusive: true });
     expect(() => open(stateDir, { isExclusive: true })).toThrow(expect.objectContaining({ code: 'device-busy' }));
     file.close();

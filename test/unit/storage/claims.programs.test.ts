@@ -17,8 +17,8 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { type ClaimFolder, claim, earlierClaims, sharedClaims } from '../../../src/storage/claims.ts';
 import { lockOwner, withLock } from '../../../src/storage/lock.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { type JournalProcess, startProgram } from '../../support/journal/journal-processes.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
@@ -128,7 +128,7 @@ test('notices that another process came and went, or was killed', async () => {
 });
 
 test('names the run in a private folder', async () => {
-  const home = { path: await aFolder(), isShared: false };
+  const home = { path: folderOfTest(), isShared: false };
   const held = await take(['key one'], home, 'first-run');
   const refused = await take(['key one'], home, 'second-run');
   if (!('lock' in refused)) throw new Error('not refused');
@@ -156,7 +156,7 @@ test('the claims of killed processes are opened once, although claims in a priva
   await take(['key one']);
   // A process that opened these claims again would miss their hashes, and delete them.
   for (const name of ['a', 'b']) rmSync(join(folder.path, `keyferry-1-00000000000${name}.claim`));
-  await take(['key one'], { path: await aFolder(), isShared: false });
+  await take(['key one'], { path: folderOfTest(), isShared: false });
   await take(['key two']);
   expect(readdirSync(folder.path).filter((name) => name.startsWith('keyferry-1-0000'))).toHaveLength(2);
 });
@@ -165,7 +165,7 @@ describe('files that another account has put into the folder', () => {
   const CLAIM = 'keyferry-1-0123456789ab.db';
 
   test('are not followed or changed if they are links', async () => {
-    const target = join(await aFolder(), 'private');
+    const target = join(folderOfTest(), 'private');
     writeFileSync(target, 'not a database\n'.repeat(100));
     symlinkSync(target, join(folder.path, CLAIM));
     symlinkSync(target, join(folder.path, 'keyferry-claims.db'));
@@ -193,7 +193,7 @@ describe('files that another account has put into the folder', () => {
 });
 
 test('the shared folder is the first in which every account can write and nobody can delete the files of others', async () => {
-  const [closed, open] = [await aFolder(), await aFolder()];
+  const [closed, open] = [folderOfTest(), folderOfTest()];
   expect(sharedClaims([closed, join(closed, 'missing')])).toBeNull();
   chmodSync(closed, 0o777);
   expect(sharedClaims([closed])).toBeNull();

@@ -2,20 +2,20 @@ import { chmod, chown, mkdir, readdir, stat, symlink, utimes, writeFile } from '
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openHome, ownIdentity } from '../../../src/storage/home.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const mode = async (path: string) => (await stat(path)).mode & 0o7777;
 
 /** Below a folder that only we can write, whatever the mode of the system's folder for temporary files. */
 async function aHome() {
-  const path = join(await aFolder(), 'home');
+  const path = join(folderOfTest(), 'home');
   return { path, home: await openHome(path) };
 }
 
 describe('the state directory', () => {
   it('is created as private, with its parents, regardless of the umask', async () => {
     const umask = process.umask(0o777);
-    const top = await aFolder();
+    const top = folderOfTest();
     await chmod(top, 0o700);
     process.umask(0o077);
     const path = join(top, 'a', 'b', 'home');
@@ -33,7 +33,7 @@ describe('the state directory', () => {
   it('is reused, also through a link', async () => {
     const { path, home } = await aHome();
     await home.createRun('one');
-    const link = join(await aFolder(), 'link');
+    const link = join(folderOfTest(), 'link');
     await symlink(path, link);
     const again = await openHome(link);
     expect(again.path).toBe(path);
@@ -120,7 +120,7 @@ describe('the state directory', () => {
   });
 
   it('is refused if its path is a file', async () => {
-    const path = join(await aFolder(), 'file');
+    const path = join(folderOfTest(), 'file');
     await writeFile(path, '');
     await expect(openHome(path)).rejects.toMatchObject({ code: 'state-unwritable' });
     await expect(openHome(join(path, 'below'))).rejects.toMatchObject({ code: 'state-unwritable' });

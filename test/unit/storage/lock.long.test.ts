@@ -5,14 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { isLocked, lockForRun, lockOwner, withLock } from '../../../src/storage/lock.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
 import { startJournalProcess } from '../../support/journal/journal-processes.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 let dir: string;
 let path: string;
 
 beforeEach(async () => {
-  dir = await aFolder();
+  dir = folderOfTest();
   path = join(dir, 'lock.db');
 });
 
@@ -78,7 +78,7 @@ describe('a lock', () => {
   });
 
   test('cannot be taken twice through another name of the file', async () => {
-    const link = join(await aFolder(), 'link');
+    const link = join(folderOfTest(), 'link');
     symlinkSync(dir, link);
     const lock = await lockForRun(path, 'a-run');
     // The refused attempt must not cost the owner its lock (POSIX drops locks when any descriptor is closed).

@@ -8,7 +8,7 @@ import { ClearKey } from '../../../src/keys/clear-key.ts';
 import { type NewFile, writeWholeFile, writeWholeFolder } from '../../../src/storage/write-file.ts';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { act } from '../../support/files/file-actions.ts';
-import { aFolder } from '../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const { link } = fs;
 
@@ -29,7 +29,7 @@ let folder: string;
 let path: string;
 
 beforeEach(async () => {
-  folder = await aFolder();
+  folder = folderOfTest();
   path = join(folder, 'a.key');
 });
 

@@ -5,7 +5,7 @@ import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { changedManifest, readManifest } from '../../../../src/adapters/files/manifest.ts';
 import { compareInventory } from '../../../../src/plan/saved/compare-inventory.ts';
 import type { Template } from '../../../../src/playbook/model.ts';
-import { aFolder, planned } from '../../../support/playbooks/plan-making.ts';
+import { planned } from '../../../support/playbooks/plan-making.ts';
 import {
   anAction,
   anExpression,
@@ -15,11 +15,12 @@ import {
   PLACE,
   takes,
 } from '../../../support/playbooks/plan-playbook.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const SHA256 = 'ab'.repeat(32);
 
 function aManifest(content: string, name = 'files.csv', files: readonly string[] = ['a', 'b', 'c']): string {
-  const folder = aFolder();
+  const folder = folderOfTest();
   for (const file of files) writeFileSync(join(folder, file), file);
   writeFileSync(join(folder, name), content);
   return join(folder, name);

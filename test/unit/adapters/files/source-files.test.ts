@@ -4,11 +4,11 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { sourceFiles } from '../../../../src/adapters/files/source-files.ts';
 import { itemFiles } from '../../../../src/plan/selection/sources.ts';
-import { aFolder } from '../../../support/playbooks/plan-making.ts';
 import { literal, PLACE } from '../../../support/playbooks/plan-playbook.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 function aFullFolder(): string {
-  const folder = aFolder();
+  const folder = folderOfTest();
   for (const name of ['b1.bin', 'b2.bin', 'b10.bin', 'a+(1).bin', '.b3.bin', 'c.txt', 'ü1.bin'])
     writeFileSync(join(folder, name), name);
   mkdirSync(join(folder, 'd.bin'));
@@ -18,7 +18,7 @@ function aFullFolder(): string {
 
 describe('a manifest that names one file several times', () => {
   const listed = (rows: number) => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     writeFileSync(join(folder, 'a.bin'), 'a');
     writeFileSync(join(folder, 'files.csv'), `path,key\n${'a.bin,k\n'.repeat(rows)}`);
     const template = { kind: 'literal', value: join(folder, 'files.csv') } as const;
@@ -76,7 +76,7 @@ describe('sourceFiles', () => {
   });
 
   test('finds names whose accents are separate characters, and the other way round', async () => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     mkdirSync(join(folder, 'cle\u0301s'));
     for (const name of ['e\u0301te\u0301.key', 'h\u00e9.key']) writeFileSync(join(folder, 'cle\u0301s', name), 'x');
     const names = async (pattern: string) => (await sourceFiles(join(folder, pattern))).map(({ name }) => name);
@@ -93,11 +93,11 @@ describe('sourceFiles', () => {
   });
 
   test('refuses a wildcard in the folder', async () => {
-    await expect(sourceFiles(`${aFolder()}/*/x`)).rejects.toMatchObject({ code: 'argument-invalid' });
+    await expect(sourceFiles(`${folderOfTest()}/*/x`)).rejects.toMatchObject({ code: 'argument-invalid' });
   });
 
   test('names the folder if it does not exist', async () => {
-    const folder = join(aFolder(), 'no');
+    const folder = join(folderOfTest(), 'no');
     await expect(sourceFiles(join(folder, '*'))).rejects.toMatchObject({
       code: 'file-unreadable',
       message: expect.stringContaining(basename(folder)),
@@ -105,7 +105,7 @@ describe('sourceFiles', () => {
   });
 
   test('refuses a link to a missing file', async () => {
-    const folder = aFolder();
+    const folder = folderOfTest();
     symlinkSync(join(folder, 'no'), join(folder, 'x'));
     await expect(sourceFiles(join(folder, '*'))).rejects.toMatchObject({ code: 'file-unreadable' });
   });

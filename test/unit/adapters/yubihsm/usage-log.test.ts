@@ -2,13 +2,13 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { logsUse } from '../../../../src/device/abilities.ts';
-import { aFolder } from '../../../support/journal/journal-folder.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 import { asAdministrator, setAudit } from '../../../support/yubihsm/working-keys.ts';
 import { openYubiHsm } from '../../../support/yubihsm/yubihsm-adapter-devices.ts';
 import { loginAs, withId } from '../../../support/yubihsm/yubihsm-device-client.ts';
 
 test('an OTP server uses its keys', async () => {
-  const dir = await aFolder();
+  const dir = folderOfTest();
   await asAdministrator({ dir }, async (client) => {
     const can = ['create-otp-aead', 'randomize-otp-aead'] as const;
     for (const id of [5, 6])

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { valueProblem } from '../../../../src/schema/check-value.ts';
 import { KMS_FAULTS_SHAPE, type KmsFault, readKmsFaults } from '../../../../src/simulators/kms/faults.ts';
 import { DroppedConnection } from '../../../../src/simulators/kms/kms-service.ts';
-import { aFolder } from '../../../support/journal/journal-folder.ts';
 import { createdKey, openKms } from '../../../support/kms/kms-device-fixtures.ts';
 import {
   type Answer,
@@ -11,6 +10,7 @@ import {
   anExternalKey,
   type KmsUnderTest,
 } from '../../../support/kms/kms-service-client.ts';
+import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const withFaults = (...faults: KmsFault[]): Promise<KmsUnderTest> => aKmsService({ faults: { faults } });
 const count = async (kms: KmsUnderTest): Promise<number> => (await kms.call('ListKeys')).Keys.length;
@@ -172,7 +172,7 @@ describe('eventual consistency', () => {
   });
 
   it('hides a new key for some time from other processes too', async () => {
-    const stateDir = await aFolder();
+    const stateDir = folderOfTest();
     const kms = await aKmsService({
       ...{ stateDir, faults: { faults: [{ operation: 'CreateKey', kind: 'stale', reads: 0, ms: 5000 }] } },
     });
