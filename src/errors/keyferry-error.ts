@@ -95,3 +95,9 @@ export class KeyferryError extends Error {
   }
 }
 brand(KeyferryError, 'KeyferryError');
+
+/** For an action with several calls: an earlier call has had its effect, whatever this error says. */
+export const afterChange = (error: unknown): unknown =>
+  error instanceof KeyferryError
+    ? new KeyferryError(error.code, error.message, { ...error.toRecord(), outcome: 'unknown', cause: error })
+    : error;

@@ -5,7 +5,7 @@
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { partitionOf } from '../../encoding/aws-partitions.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { afterChange } from '../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { isPendingDeletion, withSpec } from './key-model.ts';
@@ -121,8 +121,7 @@ export async function takeBack(kms: KmsConnection, { metadata }: Replica, tags: 
     await kms.callSeen('UntagResource', { ...input, TagKeys: [GIVEN_UP_TAG] }, `unmark the replica ${id}`);
     return shown ?? metadata;
   } catch (cause) {
-    if (!(cause instanceof KeyferryError)) throw cause;
     // The replica exists again.
-    throw new KeyferryError(cause.code, cause.message, { ...cause.toRecord(), outcome: 'unknown', cause });
+    throw afterChange(cause);
   }
 }

@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../device/kit/action.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
-import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
+import { afterChange, type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
 import type { LogEntry } from './commands/audit-log.ts';
 import type { Command } from './commands/command.ts';
 import {
@@ -197,8 +197,7 @@ export class YubiHsm {
     try {
       return await work();
     } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
-      throw new KeyferryError(error.code, error.message, { ...error.toRecord(), outcome: 'unknown', cause: error });
+      throw afterChange(error);
     }
   }
 

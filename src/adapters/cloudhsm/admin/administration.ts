@@ -318,12 +318,6 @@ export class Administration {
   }
 }
 
-/** For an action with several commands: an earlier command has had its effect, whatever this error says. */
-export const afterChange = (error: unknown): unknown =>
-  error instanceof KeyferryError
-    ? new KeyferryError(error.code, error.message, { ...error.toRecord(), outcome: 'unknown', cause: error })
-    : error;
-
 /** Removes the `0x` from an id such as `0x0a`. The tool shows a missing id as an empty string. */
 export const idOf = (id: unknown): string =>
   typeof id === 'string' ? id.toLowerCase().replace(/^0x/, '') : isFields(id) ? '?' : '';

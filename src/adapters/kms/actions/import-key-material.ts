@@ -8,7 +8,7 @@ import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } fro
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { afterChange } from '../../../errors/keyferry-error.ts';
 import { isImportParameters } from '../../../keys/import-parameters.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
@@ -191,8 +191,7 @@ export async function importWrapped(kms: KmsConnection, args: ImportArguments, r
       expires,
     );
   } catch (cause) {
-    if (!(cause instanceof KeyferryError)) throw cause;
-    throw new KeyferryError(cause.code, cause.message, { ...cause.toRecord(), outcome: 'unknown', cause });
+    throw afterChange(cause);
   }
 }
 

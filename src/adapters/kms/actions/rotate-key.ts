@@ -6,7 +6,7 @@
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { afterChange, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
@@ -74,8 +74,7 @@ async function followed(kms: KmsConnection, ref: KeyRef, id: string): Promise<Ac
 }
 
 function rethrowAsUnknown(cause: unknown): never {
-  if (!(cause instanceof KeyferryError)) throw cause;
-  throw new KeyferryError(cause.code, cause.message, { ...cause.toRecord(), outcome: 'unknown', cause });
+  throw afterChange(cause);
 }
 
 export const rotateKey = kmsAction({

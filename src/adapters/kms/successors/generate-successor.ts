@@ -15,7 +15,7 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { afterChange, KeyferryError } from '../../../errors/keyferry-error.ts';
 import { type KeyRef, labelText, renamed } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
@@ -162,9 +162,8 @@ function generating<Own extends Args>(describe: Describe<Own>) {
           violations,
         );
       } catch (cause) {
-        if (!(cause instanceof KeyferryError)) throw cause;
         // The key exists, so the call must not count as one without effect.
-        throw new KeyferryError(cause.code, cause.message, { ...cause.toRecord(), outcome: 'unknown', cause });
+        throw afterChange(cause);
       }
     },
     async reconcile(kms: KmsConnection, call: ActionCall<Args>) {

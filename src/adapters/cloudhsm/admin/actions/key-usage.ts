@@ -4,9 +4,10 @@
  */
 
 import { usageActions } from '../../../../device/kit/usage-actions.ts';
+import { afterChange } from '../../../../errors/keyferry-error.ts';
 import { inWords, type KeyAttributes, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
 import type { ToolKey } from '../admin-tool.ts';
-import { type Administration, afterChange } from '../administration.ts';
+import type { Administration } from '../administration.ts';
 
 /** A use counts as off only if the tool says so. */
 const usesOf = ({ attributes }: ToolKey): KeyAttributes =>
