@@ -13,6 +13,7 @@ import {
   randomBytes,
   timingSafeEqual,
 } from 'node:crypto';
+import { maskWithMgf1 } from '../keys/mgf1.ts';
 
 /** The DER prefix of each digest in a signature (§9.2, note 1). */
 const DIGEST_INFO = {
@@ -102,14 +103,3 @@ export function isPssSignature(
 
 const saltedHash = (hash: SignatureHash, digest: Uint8Array, salt: Uint8Array): Buffer =>
   createHash(hash).update(new Uint8Array(8)).update(digest).update(salt).digest();
-
-/** XORs `target` with the output of MGF1 (§B.2.1). */
-function maskWithMgf1(target: Uint8Array, seed: Uint8Array, hash: SignatureHash): void {
-  const counter = Buffer.alloc(4);
-  for (let start = 0; start < target.length; counter.writeUInt32BE(counter.readUInt32BE() + 1)) {
-    for (const byte of createHash(hash).update(seed).update(counter).digest()) {
-      if (start < target.length) target[start] = (target[start] ?? 0) ^ byte;
-      start += 1;
-    }
-  }
-}

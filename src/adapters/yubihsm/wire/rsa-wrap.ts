@@ -3,16 +3,9 @@
  * RSA. The first part is an ephemeral AES key under RSA-OAEP, as long as the modulus. The second part is the payload
  * under that AES key, with AES key wrap with padding (RFC 5649).
  */
-import {
-  constants,
-  createCipheriv,
-  createDecipheriv,
-  createHash,
-  type KeyObject,
-  privateDecrypt,
-  publicEncrypt,
-  randomBytes,
-} from 'node:crypto';
+import { constants, createHash, type KeyObject, privateDecrypt, publicEncrypt, randomBytes } from 'node:crypto';
+import { unwrapKwp, wrapKwp } from '../../../keys/aes-key-wrap.ts';
+import { maskWithMgf1 } from '../../../keys/mgf1.ts';
 import { HASH_BYTES, type HashName } from './algorithms.ts';
 
 export interface RsaWrapOptions {
@@ -22,11 +15,13 @@ export interface RsaWrapOptions {
   readonly oaep: OaepParameters;
 }
 
+/** Throws RangeError for an empty payload. */
 export function rsaWrap(payload: Uint8Array, options: RsaWrapOptions): Uint8Array {
   const aesKey = randomBytes(options.aesKeyBytes);
   const encryptedKey = oaepEncrypt(options.publicKey, aesKey, options.oaep);
-  const wrappedPayload = wrapWithPadding(aesKey, payload);
+  const wrappedPayload = wrapKwp(aesKey, payload);
   aesKey.fill(0);
+  if (wrappedPayload === null) throw new RangeError('key wrap of nothing');
   return new Uint8Array(Buffer.concat([encryptedKey, wrappedPayload]));
 }
 
@@ -35,43 +30,16 @@ export function rsaWrap(payload: Uint8Array, options: RsaWrapOptions): Uint8Arra
  * the result.
  */
 export function rsaUnwrap(blob: Uint8Array, privateKey: KeyObject, oaep: OaepParameters): Uint8Array | null {
-  const parts = splitRsaWrap(blob, (privateKey.asymmetricKeyDetails?.modulusLength ?? 0) / 8);
+  const parts = splitRsaWrap(blob, modulusBytes(privateKey));
   const aesKey = parts === null ? null : oaepDecrypt(privateKey, parts.encryptedKey, oaep);
   if (parts === null || aesKey === null) return null;
   const isAesKey = aesKey.length === 16 || aesKey.length === 24 || aesKey.length === 32;
-  const payload = isAesKey ? unwrapWithPadding(aesKey, parts.wrappedPayload) : null;
+  const payload = isAesKey ? unwrapKwp(aesKey, parts.wrappedPayload) : null;
   aesKey.fill(0);
-  return payload;
-}
-
-/** The alternative initial value, RFC 5649 §3. */
-const ALTERNATIVE_IV = Buffer.from('a65959a6', 'hex');
-
-const cipherName = (key: Uint8Array): string => `id-aes${key.length * 8}-wrap-pad`;
-
-/**
- * AES key wrap with padding (RFC 5649), with OpenSSL's `id-aes*-wrap-pad`. The key has 16, 24 or 32 bytes. Throws
- * RangeError for an empty payload.
- */
-export function wrapWithPadding(key: Uint8Array, payload: Uint8Array): Uint8Array {
-  if (payload.length === 0) throw new RangeError('key wrap of nothing');
-  const cipher = createCipheriv(cipherName(key), key, ALTERNATIVE_IV);
-  return new Uint8Array(Buffer.concat([cipher.update(payload), cipher.final()]));
-}
-
-/** Returns null if the payload was wrapped under another key, or if it was altered. */
-export function unwrapWithPadding(key: Uint8Array, wrapped: Uint8Array): Uint8Array | null {
-  if (wrapped.length < 16 || wrapped.length % 8 !== 0) return null;
-  const cipher = createDecipheriv(cipherName(key), key, ALTERNATIVE_IV);
-  try {
-    const payload = Buffer.concat([cipher.update(wrapped), cipher.final()]);
-    const copy = new Uint8Array(payload);
-    payload.fill(0);
-    return copy.length === 0 ? null : copy;
-  } catch {
-    // OpenSSL has no special error code for a failed integrity check.
-    return null;
-  }
+  if (payload === null) return null;
+  const copy = new Uint8Array(payload);
+  payload.fill(0);
+  return copy;
 }
 
 /**
@@ -88,20 +56,6 @@ export interface OaepParameters {
 
 export const digestOfLabel = (hash: HashName, label: Uint8Array = new Uint8Array(0)): Uint8Array =>
   new Uint8Array(createHash(hash).update(label).digest());
-
-/** Applies the mask of MGF1 (RFC 8017 §B.2.1) to `target` in place. */
-function maskWithMgf1(target: Uint8Array, seed: Uint8Array, hash: HashName): void {
-  const size = HASH_BYTES[hash];
-  const counter = Buffer.alloc(4);
-  for (let start = 0; start < target.length; start += size) {
-    counter.writeUInt32BE(start / size);
-    const mask = createHash(hash).update(seed).update(counter).digest();
-    const end = Math.min(size, target.length - start);
-    for (let index = 0; index < end; index += 1) {
-      target[start + index] = (target[start + index] ?? 0) ^ (mask[index] ?? 0);
-    }
-  }
-}
 
 function checkedHashBytes(parameters: OaepParameters): number {
   const size = HASH_BYTES[parameters.hash];

@@ -7,11 +7,9 @@ import {
   rsaUnwrap,
   rsaWrap,
   splitRsaWrap,
-  unwrapWithPadding,
-  wrapWithPadding,
 } from '../../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import { CCM_OVERHEAD_BYTES, openCcm, sealCcm } from '../../../../../src/adapters/yubihsm/wire/wrapped-object.ts';
-
+import { unwrapKwp, wrapKwp } from '../../../../../src/keys/aes-key-wrap.ts';
 import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -26,27 +24,28 @@ const flipped = (blob: Uint8Array, at: number): Uint8Array => {
 
 describe('AES key wrap with padding', () => {
   const key = fromHex(VECTORS.keyWrapWithPadding.key);
+  const wrap = (payload: Uint8Array): Uint8Array => wrapKwp(key, payload) ?? new Uint8Array(0);
 
   test.each(VECTORS.keyWrapWithPadding.cases)('is RFC 5649: $wrapped', ({ payload, wrapped }) => {
-    expect(toHex(wrapWithPadding(key, fromHex(payload)))).toBe(wrapped);
-    expect(toHex(unwrapWithPadding(key, fromHex(wrapped)) ?? new Uint8Array(0))).toBe(payload);
+    expect(toHex(wrap(fromHex(payload)))).toBe(wrapped);
+    expect(toHex(unwrapKwp(key, fromHex(wrapped)) ?? new Uint8Array(0))).toBe(payload);
   });
 
   test('wraps and unwraps every length', () => {
     for (let length = 1; length < 40; length += 1) {
       const payload = new Uint8Array(length).fill(length);
-      expect(toHex(unwrapWithPadding(key, wrapWithPadding(key, payload)) ?? new Uint8Array(0))).toBe(toHex(payload));
+      expect(toHex(unwrapKwp(key, wrap(payload)) ?? new Uint8Array(0))).toBe(toHex(payload));
     }
   });
 
   test('does not open what was altered, cut, or wrapped under another key', () => {
-    const wrapped = wrapWithPadding(key, new Uint8Array(32));
-    for (let at = 0; at < wrapped.length; at += 1) expect(unwrapWithPadding(key, flipped(wrapped, at))).toBeNull();
-    expect(unwrapWithPadding(key, wrapped.subarray(0, -8))).toBeNull();
-    expect(unwrapWithPadding(key, wrapped.subarray(0, -1))).toBeNull();
-    expect(unwrapWithPadding(new Uint8Array(24), wrapped)).toBeNull();
-    expect(unwrapWithPadding(key, new Uint8Array(0))).toBeNull();
-    expect(() => wrapWithPadding(key, new Uint8Array(0))).toThrow(RangeError);
+    const wrapped = wrap(new Uint8Array(32));
+    for (let at = 0; at < wrapped.length; at += 1) expect(unwrapKwp(key, flipped(wrapped, at))).toBeNull();
+    expect(unwrapKwp(key, wrapped.subarray(0, -8))).toBeNull();
+    expect(unwrapKwp(key, wrapped.subarray(0, -1))).toBeNull();
+    expect(unwrapKwp(new Uint8Array(24), wrapped)).toBeNull();
+    expect(unwrapKwp(key, new Uint8Array(0))).toBeNull();
+    expect(wrapKwp(key, new Uint8Array(0))).toBeNull();
   });
 });
 
@@ -124,12 +123,16 @@ describe('RSA wrap', () => {
     expect(toHex(rsaUnwrap(blob, privateKey, oaep) ?? new Uint8Array(0))).toBe(toHex(payload));
   });
 
+  test('refuses an empty payload', () => {
+    expect(() => rsaWrap(new Uint8Array(0), { publicKey, aesKeyBytes: 32, oaep })).toThrow(RangeError);
+  });
+
   test('is two parts that other software opens', () => {
     const parts = splitRsaWrap(rsaWrap(payload, { publicKey, aesKeyBytes: 32, oaep }), 256);
     const native = { padding: constants.RSA_PKCS1_OAEP_PADDING, oaepHash: 'sha256' };
     const aesKey = privateDecrypt({ key: privateKey, ...native }, parts?.encryptedKey ?? new Uint8Array(0));
     expect(aesKey.length).toBe(32);
-    expect(toHex(unwrapWithPadding(aesKey, parts?.wrappedPayload ?? new Uint8Array(0)) ?? new Uint8Array(0))).toBe(
+    expect(toHex(unwrapKwp(aesKey, parts?.wrappedPayload ?? new Uint8Array(0)) ?? new Uint8Array(0))).toBe(
       toHex(payload),
     );
   });
