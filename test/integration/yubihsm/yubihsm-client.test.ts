@@ -55,7 +55,7 @@ import {
   parseConnectorStatus,
 } from '../../../src/adapters/yubihsm/connector/connector.ts';
 import { HttpConnector } from '../../../src/adapters/yubihsm/connector/http-connector.ts';
-import { passwordLogin, privateKeyLogin, staticKeysFromPassword } from '../../../src/adapters/yubihsm/session/login.ts';
+import { passwordLogin, staticKeysFromPassword } from '../../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../../src/adapters/yubihsm/session/open-session.ts';
 import { callPlain } from '../../../src/adapters/yubihsm/session/plain-exchange.ts';
 import type { Session } from '../../../src/adapters/yubihsm/session/session.ts';
@@ -286,7 +286,12 @@ describe.each(['in process', 'over HTTP'] as const)('the YubiHSM client %s', (wa
     await session.call(putAuthenticationKey, { ...base, id: 10, material: { kind: 'public-key', point } });
     const asymmetricSession = await openSession({
       peer: peer(),
-      login: privateKeyLogin(10, privateKey, null),
+      login: {
+        kind: 'asymmetric',
+        keyId: 10,
+        privateKey: Buffer.from(String(privateKey.export({ format: 'jwk' }).d), 'base64url'),
+        devicePoint: null,
+      },
       messageLimit: LARGE_MESSAGE_BYTES,
     });
     expect(await asymmetricSession.call(getPseudoRandom, { count: 8 })).toHaveLength(8);

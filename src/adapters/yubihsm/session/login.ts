@@ -2,7 +2,7 @@
  * The two ways to log in to the device: with the two keys of a symmetric authentication key, which usually come from a
  * password, or with a P-256 private key whose public key the device holds (firmware 2.3).
  */
-import { getFips, type KeyObject, pbkdf2 } from 'node:crypto';
+import { getFips, pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
@@ -30,16 +30,6 @@ export type Login = SymmetricLogin | AsymmetricLogin;
 
 export async function passwordLogin(keyId: number, password: Secret): Promise<SymmetricLogin> {
   return { kind: 'symmetric', keyId, keys: await staticKeysFromPassword(password.reveal()) };
-}
-
-/** Throws TypeError if the key is not a private key on P-256. */
-export function privateKeyLogin(keyId: number, key: KeyObject, devicePoint: Uint8Array | null): AsymmetricLogin {
-  if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1' || key.type !== 'private') {
-    throw new TypeError('the authentication key is not a private key on the curve P-256');
-  }
-  const { d } = key.export({ format: 'jwk' });
-  if (d === undefined) throw new TypeError('the authentication key cannot be read');
-  return { kind: 'asymmetric', keyId, privateKey: new Uint8Array(Buffer.from(d, 'base64url')), devicePoint };
 }
 
 export function wipeLogin(login: Login): void {
@@ -83,9 +73,4 @@ export async function staticKeysFromPassword(password: string): Promise<StaticKe
   };
   derived.fill(0);
   return keys;
-}
-
-export function wipeStaticKeys(keys: StaticKeys): void {
-  keys.enc.fill(0);
-  keys.mac.fill(0);
 }

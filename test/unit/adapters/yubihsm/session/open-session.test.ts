@@ -1,6 +1,6 @@
 import { createECDH, generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { privateKeyLogin, wipeLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
+import { type Login, wipeLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../../../../src/adapters/yubihsm/session/open-session.ts';
 import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
 import { echo } from '../../../../support/yubihsm/yubihsm-commands.ts';
@@ -118,11 +118,15 @@ describe('opening a session with a password', () => {
 });
 
 describe('opening a session with a private key', () => {
-  const registered = (): { login: (point: Uint8Array | null) => ReturnType<typeof privateKeyLogin>; point: Buffer } => {
+  const registered = (): { login: (point: Uint8Array | null) => Login; point: Buffer } => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
     const ecdh = createECDH('prime256v1');
-    ecdh.setPrivateKey(Buffer.from(String(privateKey.export({ format: 'jwk' }).d), 'base64url'));
-    return { login: (point) => privateKeyLogin(1, privateKey, point), point: ecdh.getPublicKey().subarray(1) };
+    const scalar = Buffer.from(String(privateKey.export({ format: 'jwk' }).d), 'base64url');
+    ecdh.setPrivateKey(scalar);
+    return {
+      login: (devicePoint) => ({ kind: 'asymmetric', keyId: 1, privateKey: new Uint8Array(scalar), devicePoint }),
+      point: ecdh.getPublicKey().subarray(1),
+    };
   };
 
   test("works with the device's key pinned, and asks the connector for nothing", async () => {
@@ -182,13 +186,6 @@ describe('opening a session with a private key', () => {
     await expect(openWireSession(connector, { login: login(null) })).rejects.toMatchObject({
       code: 'capability-missing',
     });
-  });
-
-  test('takes private keys on P-256 only', () => {
-    const other = generateKeyPairSync('ec', { namedCurve: 'secp384r1' });
-    const right = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
-    expect(() => privateKeyLogin(1, other.privateKey, null)).toThrow(TypeError);
-    expect(() => privateKeyLogin(1, right.publicKey, null)).toThrow(TypeError);
   });
 });
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { staticKeysFromPassword, wipeStaticKeys } from '../../../../../src/adapters/yubihsm/session/login.ts';
+import { staticKeysFromPassword } from '../../../../../src/adapters/yubihsm/session/login.ts';
 import {
   cmac,
   deriveAsymmetricSession,
@@ -47,12 +47,6 @@ describe('static keys', () => {
   test('of another password are others', async () => {
     const keys = await staticKeysFromPassword('Password');
     expect(toHex(keys.enc)).not.toBe(VECTORS.password.enc);
-  });
-
-  test('are gone when wiped', async () => {
-    const keys = await staticKeysFromPassword('x');
-    wipeStaticKeys(keys);
-    expect([...keys.enc, ...keys.mac].every((byte) => byte === 0)).toBe(true);
   });
 });
 
