@@ -44,7 +44,7 @@ function differentKeys(real: readonly KeyRecord[], twin: readonly KeyRecord[]): 
   return [...labels].map(([sentence, names]) => `${sentence}: ${namesAndMore(names, NAMED)}.`);
 }
 
-const nameOf = ({ locator }: KeyRecord): string => locatorName({ ...locator, serial: '' });
+export const nameOf = ({ locator }: KeyRecord): string => locatorName({ ...locator, serial: '' });
 
 /** Keys with the same name are put into an order that is the same on both devices. */
 const inOrder = (keys: readonly KeyRecord[]): readonly KeyRecord[] =>

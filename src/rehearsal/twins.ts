@@ -10,7 +10,7 @@ import { RandomKeys } from '../simulators/random-keys.ts';
 import { TwinCertificates } from '../simulators/twin-certificates.ts';
 import { type Original, SESSIONS } from './originals.ts';
 import type { RehearsedDevice } from './rehearsal.ts';
-import { differencesOf } from './twin-differences.ts';
+import { differencesOf, nameOf } from './twin-differences.ts';
 
 /** Keys that are generated and stored together. */
 const BATCH = 1_000;
@@ -141,8 +141,6 @@ async function copiesIn(
     await close();
   }
 }
-
-const nameOf = ({ locator }: KeyRecord): string => locatorName({ ...locator, serial: '' });
 
 /** Opens all devices of a rehearsal. */
 async function openTwins(caller: Caller, options: SessionOptions): Promise<OpenedDevices> {

@@ -5,6 +5,7 @@
  */
 import { createHash, verify, X509Certificate } from 'node:crypto';
 import type { AttestationStatement, CheckedAttestation } from '../../adapters/cloudhsm/admin/admin-tool.ts';
+import { isSignedBy } from '../../formats/certificates/chain.ts';
 import { type Attestation, decodeStatement } from './attestation.ts';
 import { hsmName } from './hsm-certificates.ts';
 
@@ -87,15 +88,6 @@ function checkDates(certificate: X509Certificate, nowMs: number): void {
   }
   if (!(nowMs <= Date.parse(validTo))) {
     throw new AttestationRefusal(`the certificate of ${nameOf(certificate)} expired on ${validTo}`);
-  }
-}
-
-/** False if OpenSSL throws, which it does if the key type does not fit the signature. */
-function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
-  try {
-    return certificate.verify(issuer.publicKey);
-  } catch {
-    return false;
   }
 }
 

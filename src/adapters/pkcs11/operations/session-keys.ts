@@ -20,7 +20,7 @@ import { unwrap } from './unwrap.ts';
  * IBM's EP11 token takes only sensitive keys (https://www.ibm.com/docs/en/linuxonibm/lxce/lxce_restrictions.html).
  * Luna Cloud HSM takes only keys that are also private (Luna SDK guide, `design/attribute_defaults.htm`).
  */
-const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, {
+export const AES_SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, {
   PRIVATE: true,
   SENSITIVE: true,
 });

@@ -16,7 +16,7 @@ import {
   USAGE_ATTRIBUTES,
 } from '../../../keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
-import { KEY_GENERATION_USAGE } from '../actions/generate-key.ts';
+import { KEY_GENERATION_USAGE, NO_USAGE } from '../actions/generate-key.ts';
 import { pairAttributes } from '../actions/key-pair.ts';
 import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
 
@@ -112,15 +112,13 @@ export function attributesOf(args: Args): KeyAttributes {
   );
 }
 
-const NOTHING: KeyAttributes = Object.fromEntries(USAGE_ATTRIBUTES.map((name) => [name, false]));
-
 /** Returns the attributes that a generated key will have. */
 export function generatedAttributes(args: Args): KeyAttributes {
   const usual: KeyAttributes = {
     private: true,
     sensitive: true,
     extractable: args.extractable === true,
-    ...NOTHING,
+    ...NO_USAGE,
     ...KEY_GENERATION_USAGE[(textOf(args, 'type') ?? 'aes') as KeyType],
   };
   return { ...(args.purpose === 'wrapping' ? TRANSIT_KEK : usual), ...attributesOf(args) };

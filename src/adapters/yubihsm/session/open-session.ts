@@ -10,6 +10,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { getDevicePublicKey } from '../commands/device.ts';
 import { ByteReader, ByteWriter, WireError } from '../wire/bytes.ts';
 import { COMMAND, DEVICE_ERROR, deviceErrorName, encodeFrame, errorOf, replyType } from '../wire/frame.ts';
+import { idText } from '../wire/object-names.ts';
 import { type CallContext, invalidReplyError } from './command-errors.ts';
 import type { AsymmetricLogin, Login, SymmetricLogin } from './login.ts';
 import { callPlain, exchangeAtLogin, type Peer, type ReceivedFrame } from './plain-exchange.ts';
@@ -21,7 +22,6 @@ import {
   RECEIPT_BYTES,
   SecureChannel,
 } from './secure-channel.ts';
-
 import { Session } from './session.ts';
 
 export interface OpenSessionOptions {
@@ -187,13 +187,11 @@ async function create<Reply>(
   }
 }
 
-const hexId = (id: number): string => `0x${id.toString(16).padStart(4, '0')}`;
-
 function loginRefused(peer: Peer, login: Login, why: string): KeyferryError {
   const name = 'authentication-failed';
   return new KeyferryError(
     'login-refused',
-    `${peer.device}: could not log in with authentication key ${hexId(login.keyId)}: ${why}.`,
+    `${peer.device}: could not log in with authentication key ${idText(login.keyId)}: ${why}.`,
     {
       device: peer.device,
       operation: 'authenticate-session',
@@ -207,7 +205,7 @@ function noSuchKey(peer: Peer, login: Login): KeyferryError {
   const name = 'object-not-found';
   return new KeyferryError(
     'login-refused',
-    `${peer.device}: could not log in: the device has no authentication key ${hexId(login.keyId)}.`,
+    `${peer.device}: could not log in: the device has no authentication key ${idText(login.keyId)}.`,
     {
       device: peer.device,
       operation: 'create-session',

@@ -9,24 +9,20 @@ import { block, done } from '../../../../device/kit/action.ts';
 import { key, mechanism } from '../../../../device/kit/arguments.ts';
 import { inWords } from '../../../../keys/key-record.ts';
 import { object, required } from '../../../../schema/shape.ts';
-import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
-import { CKA, CKK, CKM, CKR, ckrName } from '../../module/constants.ts';
-import { type Attribute, CryptokiError, type Handle } from '../../module/cryptoki.ts';
+import { boolAttribute, CKA_OF, ulongAttribute } from '../../module/attribute-codec.ts';
+import { CKA, CKM, CKR, ckrName } from '../../module/constants.ts';
+import { CryptokiError, type Handle } from '../../module/cryptoki.ts';
 import { locate } from '../../objects/locate.ts';
+import { AES_SESSION_KEY } from '../../operations/session-keys.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 
 /** Errors that say that the key does not permit the operation (pkcs11-base v2.40 §5.1.6). */
 const BY_PERMISSION: ReadonlySet<number> = new Set([CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.ACTION_PROHIBITED]);
 
-const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO_OF.secret, CKK.AES, {
-  PRIVATE: true,
-  SENSITIVE: true,
-});
-
 /** Creates a session key that may be wrapped, runs `attempt` with it, and destroys it. */
 async function withThrowAwayKey<T>(token: Token, session: Handle, attempt: (key: Handle) => Promise<T>): Promise<T> {
   const { module } = token;
-  const template = [...SESSION_KEY, ulongAttribute(CKA.VALUE_LEN, 32), boolAttribute(CKA_OF.extractable, true)];
+  const template = [...AES_SESSION_KEY, ulongAttribute(CKA.VALUE_LEN, 32), boolAttribute(CKA_OF.extractable, true)];
   const temporaryKey = await module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template);
   try {
     return await attempt(temporaryKey);
@@ -53,7 +49,7 @@ async function refusalOf(
       if (operation === 'wrap') return await errorOf(() => module.C_WrapKey(session, wrap.mechanism, tested, payload));
       const wrapped = await module.C_WrapKey(session, wrap.mechanism, tested, payload);
       return await errorOf(async () => {
-        const unwrappedKey = await module.C_UnwrapKey(session, unwrap.mechanism, tested, wrapped, SESSION_KEY);
+        const unwrappedKey = await module.C_UnwrapKey(session, unwrap.mechanism, tested, wrapped, AES_SESSION_KEY);
         await module.C_DestroyObject(session, unwrappedKey);
       });
     }),
