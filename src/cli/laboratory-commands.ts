@@ -7,7 +7,7 @@ import type { FillRequest } from '../device/adapter.ts';
 import { EDITIONS, type EditionName } from '../simulators/consoles/editions.ts';
 import { CONSOLE_TOOLS } from '../simulators/consoles/tools.ts';
 import { SERVED_SIMULATORS } from '../simulators/served.ts';
-import { execute, MIGRATION } from './main-commands.ts';
+import { execute, loading, MIGRATION } from './main-commands.ts';
 import { example, optionsOf, SAMPLE_PREFIX, type Shell, share, wholeNumber } from './shell.ts';
 
 const FILL_TYPES = [
@@ -72,8 +72,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
       false,
     )
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry rehearse',
         'keyferry rehearse bad-day --faults --seed 7',
         'keyferry rehearse rehearsal hsm-to-hsm --trials 20 -i prefix=payments-',
@@ -100,17 +99,12 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     )
     .option('--tool <TOOL>', `use an older tool of the vendor for keys, such as ${tool}`)
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry runbook friday.plan > ceremony.md',
         `keyferry runbook friday.plan --script ${currentTool} --part 1 > part1.txt`,
       ),
     )
-    .action(
-      execute(shell, async (command, file: string) =>
-        (await import('./commands/runbook.ts')).runbook(shell, file, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/runbook.ts')).runbook));
   program
     .command('console')
     .summary("practise with a simulated version of a vendor's tool")
@@ -130,8 +124,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
       '\nWithout --device NAME, the console uses the only simulated cluster (or Classic partition) in the devices file, or else a new device in memory.\n',
     )
     .addHelpText(
-      'after',
-      example(
+      ...example(
         `keyferry console ${otherTool}`,
         `keyferry console ${tool} --device lab --script ceremony.txt`,
         `keyferry console ${tool} -- singlecmd loginHSM -u CU -s crypto_user -p simulated-password findKey`,
@@ -153,8 +146,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .description('Writes a completion script for bash, zsh or fish to stdout.')
     .addArgument(new Argument('<SHELL>', 'the shell that you use').choices(SHELLS))
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'source <(keyferry completion bash)',
         'keyferry completion fish > ~/.config/fish/completions/keyferry.fish',
       ),
@@ -191,14 +183,9 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .option('--prefix <TEXT>', 'the text with which each label begins; keyferry adds a number', SAMPLE_PREFIX)
     .option('--nonextractable-share <F>', 'share of non-exportable keys, from 0 to 1', share, 0)
     .addHelpText(
-      'after',
-      example('keyferry simulator fill classic --count 100 --prefix payments- --nonextractable-share 0.2'),
+      ...example('keyferry simulator fill classic --count 100 --prefix payments- --nonextractable-share 0.2'),
     )
-    .action(
-      execute(shell, async (command, device: string) =>
-        (await import('./commands/simulator-fill.ts')).simulatorFill(shell, device, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/simulator-fill.ts')).simulatorFill));
   simulator
     .command('encrypt')
     .summary('create sample files that are encrypted under keys of a simulated device')
@@ -208,12 +195,8 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .argument('<DEVICE>', 'the name of a device in the devices file; its driver must be simulated')
     .option('--count <N>', 'number of files', wholeNumber, 10)
     .option('--dir <DIR>', 'a new folder for the files', 'data')
-    .addHelpText('after', example('keyferry simulator encrypt classic --count 20 --dir data'))
-    .action(
-      execute(shell, async (command, device: string) =>
-        (await import('./commands/simulator-fill.ts')).simulatorEncrypt(shell, device, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry simulator encrypt classic --count 20 --dir data'))
+    .action(loading(shell, async () => (await import('./commands/simulator-fill.ts')).simulatorEncrypt));
   const simulatorNames = Object.keys(SERVED_SIMULATORS);
   simulator
     .command('serve')
@@ -236,10 +219,6 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
       ]),
     )
     .option('--firmware <LEVEL>', 'the firmware level (2.4 by default)')
-    .addHelpText('after', example(`keyferry simulator serve ${simulatorNames[0]} --port 8000 --state .keyferry/served`))
-    .action(
-      execute(shell, async (command, tool: string) =>
-        (await import('./commands/simulator-serve.ts')).simulatorServe(shell, tool, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example(`keyferry simulator serve ${simulatorNames[0]} --port 8000 --state .keyferry/served`))
+    .action(loading(shell, async () => (await import('./commands/simulator-serve.ts')).simulatorServe));
 }

@@ -5,7 +5,16 @@
  * generated from all three.
  */
 import { type Command, Option } from 'commander';
-import { assignment, example, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
+import {
+  assignment,
+  type CommonOptions,
+  example,
+  listed,
+  optionsOf,
+  type Shell,
+  statement,
+  wholeNumber,
+} from './shell.ts';
 
 /**
  * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
@@ -21,6 +30,12 @@ export const execute =
     shell.exitCode =
       trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
   };
+
+/** The usual action. The loaded function gets the shell, one value for each declared argument, and all options. */
+export const loading = <Given extends unknown[], Options extends CommonOptions>(
+  shell: Shell,
+  load: () => Promise<(shell: Shell, ...given: [...Given, Options]) => Promise<number>>,
+) => execute(shell, async (command, ...given: Given) => (await load())(shell, ...given, optionsOf<Options>(command)));
 
 /** For the commands of a migration: the processes of its devices start while `work` loads the command. */
 async function startingDevices(command: Command, work: () => Promise<number>): Promise<number> {
@@ -82,8 +97,8 @@ export function addStartCommands(program: Command, shell: Shell): void {
       '--to <ADAPTER>',
       'show the migration to another kind of device; the last line of the demo names the choices',
     )
-    .addHelpText('after', example('keyferry demo --yes'))
-    .action(execute(shell, async (command) => (await import('./commands/demo.ts')).demo(shell, optionsOf(command))));
+    .addHelpText(...example('keyferry demo --yes'))
+    .action(loading(shell, async () => (await import('./commands/demo.ts')).demo));
   program
     .command('init')
     .summary('write the files for a new migration')
@@ -103,18 +118,13 @@ export function addStartCommands(program: Command, shell: Shell): void {
       {},
     )
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry init migration',
         'keyferry init --from pkcs11 --to pkcs11',
         'keyferry init --host classic=operator@classic-client',
       ),
     )
-    .action(
-      execute(shell, async (command, dir: string) =>
-        (await import('./commands/init.ts')).init(shell, dir, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/init.ts')).init));
 }
 
 export function addMigrationCommands(program: Command, shell: Shell): void {
@@ -148,8 +158,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option(...ALL_NOTES)
     .option(...CONCURRENCY)
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry migrate --dry-run',
         'keyferry migrate --wave pilot --out friday.plan',
         'keyferry migrate friday.plan',
@@ -185,7 +194,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option('--skip-wait', 'only for a simulated device: destroy without the waiting time', false)
     .option('--items', 'list all keys of the step', false)
     .option(...ALL_NOTES)
-    .addHelpText('after', example('keyferry retire', 'keyferry retire --step 1 --yes'))
+    .addHelpText(...example('keyferry retire', 'keyferry retire --step 1 --yes'))
     .action(
       execute(shell, (command) =>
         startingDevices(command, async () => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
@@ -207,19 +216,14 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .option('-y, --yes', 'with --test: do not ask for confirmation', false)
     .option('-o, --out <FILE>', 'with --test: the file of the page (default: keyferry-test-NAME.html)')
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry devices',
         'keyferry devices --devices lab.yaml --json',
         'keyferry devices --test target',
         'keyferry devices --test source target',
       ),
     )
-    .action(
-      execute(shell, async (command, names: readonly string[]) =>
-        (await import('./commands/devices.ts')).devices(shell, names, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/devices.ts')).devices));
   program
     .command('keys')
     .summary('list the keys of a device and which can be exported')
@@ -228,14 +232,9 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .option('-w, --where <CEL>', 'list only the keys for which this CEL expression is true')
     .option('--no-kcv', 'do not compute key check values (KCV), because computing one uses the key')
     .addHelpText(
-      'after',
-      example('keyferry keys classic', `keyferry keys classic --where 'key.type == "aes" && key.bits == 256'`),
+      ...example('keyferry keys classic', `keyferry keys classic --where 'key.type == "aes" && key.bits == 256'`),
     )
-    .action(
-      execute(shell, async (command, device: string) =>
-        (await import('./commands/keys.ts')).keys(shell, device, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/keys.ts')).keys));
   program
     .command('survey')
     .summary('show how every key of a device can move, or how to replace it')
@@ -257,18 +256,13 @@ export function addLookCommands(program: Command, shell: Shell): void {
       'write the list of all keys to this file: a page for .html, JSON for .json, otherwise CSV; replaces an earlier survey, but never your list of keys',
     )
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry survey',
         'keyferry survey classic',
         'keyferry survey classic --to cluster --format html --out survey.html',
       ),
     )
-    .action(
-      execute(shell, async (command, device: string | undefined) =>
-        (await import('./commands/survey.ts')).survey(shell, device, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/survey.ts')).survey));
   program
     .command('playbooks')
     .summary('list the playbooks that come with keyferry, by job')
@@ -276,10 +270,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
       'Lists the playbooks that come with keyferry, by job. keyferry help NAME shows the devices, inputs and steps of one. Needs no device.',
     )
     .option('--all', 'list all playbooks; a terminal otherwise gets only the main ones', false)
-    .addHelpText('after', example('keyferry playbooks', 'keyferry help to-hsm', 'keyferry help unwrap-key'))
-    .action(
-      execute(shell, async (command) => (await import('./commands/playbooks.ts')).playbooks(shell, optionsOf(command))),
-    );
+    .addHelpText(...example('keyferry playbooks', 'keyferry help to-hsm', 'keyferry help unwrap-key'))
+    .action(loading(shell, async () => (await import('./commands/playbooks.ts')).playbooks));
   program
     .command('validate')
     .summary('check playbooks and list all problems')
@@ -288,12 +280,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .argument('<PLAYBOOK...>', PLAYBOOK_ARGUMENT)
     .option('--strict', 'exit with code 2 also if there are only warnings')
-    .addHelpText('after', example('keyferry validate playbook.yaml'))
-    .action(
-      execute(shell, async (command, files: readonly string[]) =>
-        (await import('./commands/validate.ts')).validate(shell, files, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry validate playbook.yaml'))
+    .action(loading(shell, async () => (await import('./commands/validate.ts')).validate));
   program
     .command('graph')
     .summary('draw the state machine of a playbook')
@@ -307,12 +295,8 @@ export function addLookCommands(program: Command, shell: Shell): void {
         .default('mermaid'),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier picture')
-    .addHelpText('after', example('keyferry graph playbook.yaml --format html --out playbook.html'))
-    .action(
-      execute(shell, async (command, file: string) =>
-        (await import('./commands/graph.ts')).graph(shell, file, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry graph playbook.yaml --format html --out playbook.html'))
+    .action(loading(shell, async () => (await import('./commands/graph.ts')).graph));
   const plan = program
     .command('plan')
     .summary('show what a run would do with every key, and why')
@@ -335,18 +319,13 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .option(...PLAN_PAGE)
     .addOption(planFormat())
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry plan playbook.yaml --out friday.plan',
         'keyferry plan show friday.plan',
         'keyferry run friday.plan',
       ),
     )
-    .action(
-      execute(shell, async (command, playbook: string | undefined) =>
-        (await import('./commands/plan.ts')).plan(shell, playbook, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/plan.ts')).plan));
   plan
     .command('show')
     .summary('show a plan file')
@@ -358,14 +337,9 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .option(...PLAN_PAGE)
     .addOption(planFormat())
     .addHelpText(
-      'after',
-      example('keyferry plan show friday.plan --items', 'keyferry plan show friday.plan --html friday.html'),
+      ...example('keyferry plan show friday.plan --items', 'keyferry plan show friday.plan --html friday.html'),
     )
-    .action(
-      execute(shell, async (command, file: string) =>
-        (await import('./commands/plan.ts')).showPlan(shell, file, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/plan.ts')).showPlan));
 }
 
 export function addMoveCommands(program: Command, shell: Shell): void {
@@ -394,12 +368,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .option(...VERBOSE)
     .option('-o, --out <FILE>', 'with --dry-run: write the plan to a file')
     .option('--force', 'with --out: replace the file if it exists', false)
-    .addHelpText('after', example('keyferry run playbook.yaml', 'keyferry run friday.plan --yes --expect-digest 3b1f…'))
-    .action(
-      execute(shell, async (command, file: string) =>
-        (await import('./commands/run.ts')).run(shell, file, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry run playbook.yaml', 'keyferry run friday.plan --yes --expect-digest 3b1f…'))
+    .action(loading(shell, async () => (await import('./commands/run.ts')).run));
   program
     .command('worker')
     .summary('move keys for runs that other computers have started with --journal')
@@ -407,10 +377,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
       'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a state directory of its own.',
     )
     .option('--once', 'exit as soon as no run has work for this computer', false)
-    .addHelpText('after', example('keyferry worker --journal postgres://keyferry@db.example/keyferry -d devices.yaml'))
-    .action(
-      execute(shell, async (command) => (await import('./commands/worker.ts')).worker(shell, optionsOf(command))),
-    );
+    .addHelpText(...example('keyferry worker --journal postgres://keyferry@db.example/keyferry -d devices.yaml'))
+    .action(loading(shell, async () => (await import('./commands/worker.ts')).worker));
   program
     .command('resume')
     .summary('continue a run that was interrupted or paused')
@@ -423,12 +391,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     )
     .option(...CONCURRENCY)
     .option('--wait', 'wait for missing approvals instead of stopping', false)
-    .addHelpText('after', example('keyferry resume', `keyferry resume ${RUN}`))
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/resume.ts')).resume(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry resume', `keyferry resume ${RUN}`))
+    .action(loading(shell, async () => (await import('./commands/resume.ts')).resume));
   program
     .command('retry')
     .summary('retry the failed keys of a run')
@@ -438,12 +402,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .argument('[RUN]', RUN_ARGUMENT)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option(...CONCURRENCY)
-    .addHelpText('after', example(`keyferry status ${RUN} --items`, `keyferry retry ${RUN}`))
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/retry.ts')).retry(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example(`keyferry status ${RUN} --items`, `keyferry retry ${RUN}`))
+    .action(loading(shell, async () => (await import('./commands/retry.ts')).retry));
   program
     .command('cancel')
     .summary('end a run permanently, and delete its temporary keys')
@@ -453,12 +413,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     )
     .argument('[RUN]', RUN_ARGUMENT)
     .option('-y, --yes', 'do not ask for confirmation', false)
-    .addHelpText('after', example(`keyferry cancel ${RUN}`))
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/cancel.ts')).cancel(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example(`keyferry cancel ${RUN}`))
+    .action(loading(shell, async () => (await import('./commands/cancel.ts')).cancel));
   program
     .command('rollback')
     .summary('undo a run, for example by deleting the copies that it has created')
@@ -472,12 +428,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .option('--dry-run', 'only show what would be deleted', false)
     .option(...OVERRIDE)
     .option('--items', 'list all keys', false)
-    .addHelpText('after', example(`keyferry rollback ${RUN} --dry-run`, `keyferry rollback ${RUN}`))
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/rollback.ts')).rollback(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example(`keyferry rollback ${RUN} --dry-run`, `keyferry rollback ${RUN}`))
+    .action(loading(shell, async () => (await import('./commands/rollback.ts')).rollback));
 }
 
 export function addRecordCommands(program: Command, shell: Shell): void {
@@ -493,12 +445,13 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     )
     .addOption(new Option('--out <FILE>', 'write the page to this file').implies({ format: 'html' }))
     .addHelpText(
-      'after',
-      example('keyferry overview', 'keyferry overview --items', 'keyferry overview --format html --out migration.html'),
+      ...example(
+        'keyferry overview',
+        'keyferry overview --items',
+        'keyferry overview --format html --out migration.html',
+      ),
     )
-    .action(
-      execute(shell, async (command) => (await import('./commands/overview.ts')).overview(shell, optionsOf(command))),
-    );
+    .action(loading(shell, async () => (await import('./commands/overview.ts')).overview));
   program
     .command('status')
     .summary('show the state of a run and of its keys')
@@ -509,21 +462,14 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--items', 'list all keys', false)
     .option('--watch', 'follow the run until it stops', false)
     .option('--html', 'with --watch: also show it as a page in a browser on this computer', false)
-    .addHelpText(
-      'after',
-      example('keyferry status', `keyferry status ${RUN} --items`, 'keyferry status --watch --html'),
-    )
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/status.ts')).status(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry status', `keyferry status ${RUN} --items`, 'keyferry status --watch --html'))
+    .action(loading(shell, async () => (await import('./commands/status.ts')).status));
   const runs = program
     .command('runs')
     .summary('list the runs')
     .description('Lists the runs of the state directory, newest first.')
-    .addHelpText('after', example('keyferry runs', 'keyferry runs prune --keep 20'))
-    .action(execute(shell, async (command) => (await import('./commands/runs.ts')).list(shell, optionsOf(command))));
+    .addHelpText(...example('keyferry runs', 'keyferry runs prune --keep 20'))
+    .action(loading(shell, async () => (await import('./commands/runs.ts')).list));
   runs
     .command('prune')
     .summary('delete the journals of old runs')
@@ -532,8 +478,8 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     )
     .option('--keep <N>', 'number of runs to keep', wholeNumber, 10)
     .option('-y, --yes', 'do not ask for confirmation', false)
-    .addHelpText('after', example('keyferry runs prune --keep 20'))
-    .action(execute(shell, async (command) => (await import('./commands/runs.ts')).prune(shell, optionsOf(command))));
+    .addHelpText(...example('keyferry runs prune --keep 20'))
+    .action(loading(shell, async () => (await import('./commands/runs.ts')).prune));
   program
     .command('verify')
     .summary('compare every key on the target with its source again')
@@ -549,14 +495,9 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--all', 'compare the keys and re-encrypted files of all runs, each once', false)
     .option('--without <ROLE>', 'do not open this device, because it no longer exists; compare with the plan instead')
     .addHelpText(
-      'after',
-      example('keyferry verify --all', `keyferry verify ${RUN}`, `keyferry verify ${RUN} --without classic`),
+      ...example('keyferry verify --all', `keyferry verify ${RUN}`, `keyferry verify ${RUN} --without classic`),
     )
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/verify.ts')).verify(shell, run, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/verify.ts')).verify));
   program
     .command('check')
     .summary('say whether you still need the old device')
@@ -579,7 +520,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--items', 'list all objects', false)
     .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
-    .addHelpText('after', example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
+    .addHelpText(...example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(
       execute(shell, (command, old: string | undefined, others: readonly string[]) =>
         startingDevices(command, async () =>
@@ -604,16 +545,11 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier report')
     .option('--all', 'report the latest state of each key from all runs', false)
     .addHelpText(
-      'after',
-      example(
+      ...example(
         'keyferry report --format html --out friday.html',
         'keyferry report --all --format html --out keys.html',
         `keyferry report ${RUN} --format csv > friday.csv`,
       ),
     )
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/report.ts')).report(shell, run, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/report.ts')).report));
 }

@@ -10,8 +10,6 @@ import type { Interrupts } from './terminal/interrupts.ts';
 import type { Io } from './terminal/io.ts';
 import { createScreen } from './terminal/screen.ts';
 
-export { quoted };
-
 export interface Shell extends Caller {
   readonly io: Io;
   readonly interrupts: Interrupts;
@@ -155,6 +153,6 @@ export function share(text: string): number {
 /** The labels of sample keys begin with this text, unless `simulator fill` gets another one. */
 export const SAMPLE_PREFIX = 'key-';
 
-/** Formats the examples at the end of a command's help. */
-export const example = (...lines: readonly string[]): string =>
-  `\nExample:\n${lines.map((line) => `  ${line}`).join('\n')}\n`;
+/** Returns the arguments of `addHelpText` for the examples at the end of a command's help. */
+export const example = (...lines: readonly string[]) =>
+  ['after', `\nExample:\n${lines.map((line) => `  ${line}`).join('\n')}\n`] as const;

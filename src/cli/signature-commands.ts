@@ -3,8 +3,8 @@
  * work of the commands.
  */
 import type { Command } from 'commander';
-import { execute, RUN, RUN_ARGUMENT } from './main-commands.ts';
-import { example, optionsOf, type Shell, wholeNumber } from './shell.ts';
+import { loading, RUN, RUN_ARGUMENT } from './main-commands.ts';
+import { example, type Shell, wholeNumber } from './shell.ts';
 
 const RUN_OR_PLAN = `the plan file of a migration, or ${RUN_ARGUMENT}. If all runs are finished and only one plan file needs signatures, that file is the default`;
 
@@ -26,14 +26,12 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     )
     .option('-o, --out <DIR>', 'the folder for the files', '.')
     .addHelpText(
-      'after',
-      example('keyferry approval-request friday.plan --out to-sign', `keyferry approval-request ${RUN} --out to-sign`),
-    )
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/approval-request.ts')).approvalRequest(shell, run, optionsOf(command)),
+      ...example(
+        'keyferry approval-request friday.plan --out to-sign',
+        `keyferry approval-request ${RUN} --out to-sign`,
       ),
-    );
+    )
+    .action(loading(shell, async () => (await import('./commands/approval-request.ts')).approvalRequest));
   program
     .command('approve')
     .summary('submit the signature of an approver')
@@ -44,12 +42,8 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .argument('[RUN]', RUN_OR_PLAN)
     .requiredOption('--as <NAME>', 'name of the approver in the devices file')
     .requiredOption('--signature <FILE>', 'the signature, as openssl wrote it or in base64')
-    .addHelpText('after', example(`keyferry approve ${RUN} --as alice --signature alice.sig`))
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/approve.ts')).approve(shell, run, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example(`keyferry approve ${RUN} --as alice --signature alice.sig`))
+    .action(loading(shell, async () => (await import('./commands/approve.ts')).approve));
   const evidence = program
     .command('evidence')
     .summary('write a signed folder about a run or the whole migration for an auditor')
@@ -66,18 +60,13 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .option('--signature <FILE>', 'add a signature from another program or an HSM to the folder')
     .option('--time-stamp <FILE>', 'also write a request for a time stamp (RFC 3161) to this file')
     .addHelpText(
-      'after',
-      example(
+      ...example(
         `keyferry evidence ${RUN} --key operator.pem --out evidence`,
         'keyferry evidence --all --key operator.pem --out evidence',
         'keyferry evidence verify evidence --key operator.pub',
       ),
     )
-    .action(
-      execute(shell, async (command, run: string | undefined) =>
-        (await import('./commands/evidence.ts')).evidence(shell, run, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/evidence.ts')).evidence));
   evidence
     .command('verify')
     .summary('check a folder that evidence wrote')
@@ -88,10 +77,6 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .argument('<FOLDER>', 'the folder with the evidence')
     .option('--key <FILE>', "the signer's public key (PEM). Get it from the signer, not from the folder")
     .option('--with-journal', 'also compare with the journal of each run in the state directory', false)
-    .addHelpText('after', example('keyferry evidence verify evidence --key operator.pub'))
-    .action(
-      execute(shell, async (command, folder: string) =>
-        (await import('./commands/evidence.ts')).verifyEvidence(shell, folder, optionsOf(command)),
-      ),
-    );
+    .addHelpText(...example('keyferry evidence verify evidence --key operator.pub'))
+    .action(loading(shell, async () => (await import('./commands/evidence.ts')).verifyEvidence));
 }
