@@ -21,7 +21,7 @@ import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed } from './listed-objects.ts';
-import { type MigrationDraft, planMigration } from './plan-migration.ts';
+import { type MigrationDraft, missingSignatures, partsOf, partsOfPlan, planMigration } from './plan-migration.ts';
 import type { GivenConsents } from './planned-stages.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
@@ -76,15 +76,15 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, callbacks: M
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 
   const draft = await planMigration(work, options, { leave, saved, isSaving: isSaving(options) });
-  const signatures = await draft.missingSignatures();
+  const signatures = await missingSignatures(draft);
   if (options.dryRun) return await endWithPlan(command, draft, signatures);
   // Nobody is asked to confirm a plan that still lacks its signatures.
-  if (signatures.length > 0) return endingOf(command, draft.parts, signatures);
+  if (signatures.length > 0) return endingOf(command, partsOf(draft), signatures);
 
-  if (draft.hasWork) {
-    await callbacks.confirm?.({ ...planToConfirm(work, { ...draft.partsOfPlan, runs }), ...draft.openWork });
+  if (draft.firstStage !== undefined) {
+    await callbacks.confirm?.({ ...planToConfirm(work, { ...partsOfPlan(draft), runs }), ...draft.openWork });
     const stop = await runStages(draft.work, draft.planned, draft.startable, runs);
-    if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
+    if (stop !== null) return endingOf(command, partsOf(draft), stop.tasks);
   }
   await makeFoldersOfBlocked(draft.planned);
   saved?.release();
@@ -115,7 +115,10 @@ async function savedPlanOf(options: MigrateOptions): Promise<SavedPlan | undefin
 
 async function endWithPlan(command: Command, draft: MigrationDraft, signatures: readonly Task[]): Promise<Ending> {
   const { out } = command.options;
-  const { plan, parts } = await draft.finish(command.options);
+  const asks = (draft.openWork.openWork ?? []).map(({ text }) => text);
+  // If the command asks for the whole plan, this seals it, and writes it to `out`.
+  const { plan, document } = (await draft.file?.finish(draft.planned.stages, asks, command.options)) ?? {};
+  const parts = { ...partsOfPlan(draft), ...(document && { digest: document.digest, stages: document.stages }) };
   const ending = { ...endingOf(command, parts, signatures), foreseen: draft.foreseen };
   if (plan === undefined) return ending;
   return out === undefined
@@ -139,15 +142,15 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const sharing = stages.filter((stage) => planned.isAllowed(stage));
   if (sharing.length > 0) {
     const documents = sharing.map((stage) => planned.documentOf(stage));
-    await callbacks.confirm?.(planToConfirm(work, { ...draft.parts, runs, stages: documents }));
+    await callbacks.confirm?.(planToConfirm(work, { ...partsOf(draft), runs, stages: documents }));
     const stop = await runStages(work, planned, sharing, runs);
-    if (stop !== null) return endingOf(command, draft.parts, stop.tasks);
+    if (stop !== null) return endingOf(command, partsOf(draft), stop.tasks);
     checked = await checkOpenObjects(work, found);
   }
 
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes] };
-  const ending = endingOf(command, { ...draft.parts, check: report, cutOverKeys: cutOverKeys || undefined });
+  const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining) };
 }
 

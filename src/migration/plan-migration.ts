@@ -5,7 +5,6 @@ import { lossesIn } from '../keys/allowed-losses.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { Ledger } from '../ledger/ledger.ts';
-import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import type { OpenWorkDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
@@ -65,7 +64,9 @@ export async function planMigration(
   // The words of the tasks need only the files of the migration, and no facts.
   const migration = await followedBy(work, new Ledger());
   const openWork = openWorkJson(remedied(work, foreseen, migration), migration);
-  return new MigrationDraft({ work, found, planned, stageTasks, foreseen, openWork }, saved, file);
+  const startable = planned.stages.filter((stage) => planned.isAllowed(stage));
+  const firstStage = startable.find((stage) => !planned.documentOf(stage).isLater);
+  return { work, found, planned, stageTasks, foreseen, openWork, startable, firstStage, saved, file };
 }
 
 /** The plans know their own items best. The survey adds the other waves, and the needs that come after the runs. */
@@ -86,7 +87,8 @@ function foreseenBy(
   return mergeTasks(ofSurvey, ofPlans.filter(isLarger));
 }
 
-interface Planning {
+/** The plans of all stages, before anybody has confirmed them. */
+export interface MigrationDraft {
   /** With a plan file, it has today's list of keys. */
   readonly work: OpenMigration;
   readonly found: FoundStages;
@@ -96,69 +98,28 @@ interface Planning {
   readonly foreseen: readonly Task[];
   /** The same tasks, as the plan shows them. */
   readonly openWork: OpenWorkDocument;
-}
-
-/** The plans of all stages, before anybody has confirmed them. */
-export class MigrationDraft implements Planning {
-  readonly work: OpenMigration;
-  readonly found: FoundStages;
-  readonly planned: PlannedStages;
-  readonly stageTasks: StageTasks;
-  readonly foreseen: readonly Task[];
-  readonly openWork: OpenWorkDocument;
   /** The stages that have all the options that they need. */
   readonly startable: readonly Stage[];
-  readonly #saved: SavedPlan | undefined;
-  readonly #file: PlanDraft | undefined;
+  /** Undefined if no stage can start. */
+  readonly firstStage: Stage | undefined;
+  readonly saved: SavedPlan | undefined;
+  readonly file: PlanDraft | undefined;
+}
 
-  constructor(planning: Planning, saved: SavedPlan | undefined, file: PlanDraft | undefined) {
-    this.work = planning.work;
-    this.found = planning.found;
-    this.planned = planning.planned;
-    this.stageTasks = planning.stageTasks;
-    this.foreseen = planning.foreseen;
-    this.openWork = planning.openWork;
-    this.startable = this.planned.stages.filter((stage) => this.planned.isAllowed(stage));
-    this.#saved = saved;
-    this.#file = file;
-  }
+export async function missingSignatures({ firstStage }: MigrationDraft): Promise<readonly Task[]> {
+  const permission = await firstStage?.pinned?.permission();
+  return permission !== undefined && 'kind' in permission ? [permission] : [];
+}
 
-  get #firstStage(): Stage | undefined {
-    return this.startable.find((stage) => !this.planned.documentOf(stage).isLater);
-  }
+/** The stages as they stand now. */
+export const partsOf = ({ planned, saved }: MigrationDraft): Parts => ({
+  stages: planned.documents,
+  ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
+});
 
-  get hasWork(): boolean {
-    return this.#firstStage !== undefined;
-  }
-
-  async missingSignatures(): Promise<readonly Task[]> {
-    const permission = await this.#firstStage?.pinned?.permission();
-    return permission !== undefined && 'kind' in permission ? [permission] : [];
-  }
-
-  /** The stages as they stand now. */
-  get parts(): Parts {
-    const saved = this.#saved;
-    return {
-      stages: this.planned.documents,
-      ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
-    };
-  }
-
-  /** Has also the fields that only a plan shows. */
-  get partsOfPlan(): Parts {
-    const unplanned = [...this.found.unplanned.values()];
-    const withoutStage = unplanned.length === 0 ? undefined : byReason(unplanned);
-    return { ...this.parts, cannotBeUndone: this.planned.cannotBeUndone, withoutStage };
-  }
-
-  /** Ends a command that runs nothing. If the command asks for the whole plan, seals it, and writes it to `out`. */
-  async finish(
-    target: Parameters<PlanDraft['finish']>[2],
-  ): Promise<{ readonly parts: Parts; readonly plan?: MigrationPlan }> {
-    if (this.#file === undefined) return { parts: this.partsOfPlan };
-    const asks = (this.openWork.openWork ?? []).map(({ text }) => text);
-    const { plan, document } = await this.#file.finish(this.planned.stages, asks, target);
-    return { plan, parts: { ...this.partsOfPlan, digest: document.digest, stages: document.stages } };
-  }
+/** Has also the fields that only a plan shows. */
+export function partsOfPlan(draft: MigrationDraft): Parts {
+  const unplanned = [...draft.found.unplanned.values()];
+  const withoutStage = unplanned.length === 0 ? undefined : byReason(unplanned);
+  return { ...partsOf(draft), cannotBeUndone: draft.planned.cannotBeUndone, withoutStage };
 }
