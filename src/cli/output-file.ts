@@ -2,8 +2,9 @@
 import { constants, copyFileSync, existsSync } from 'node:fs';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { readRegularFile } from '../storage/read-file.ts';
-import { freshFolder, writeWholeFile } from '../storage/write-file.ts';
+import { freshFolder, inBlocks, writeWholeFile } from '../storage/write-file.ts';
 import { escapeControls } from './terminal/display-width.ts';
+import { resultLines, type Screen } from './terminal/screen.ts';
 
 export type Lines = AsyncIterable<string> | Iterable<string>;
 
@@ -22,9 +23,6 @@ export function judgeByStart(path: string, start: string, otherStarts: readonly 
   return otherStarts.some((other) => beginsWith(path, other)) ? 'keep-copy' : 'refuse';
 }
 
-/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
-const BLOCK_CHARACTERS = 65_536;
-
 /**
  * Writes the whole file or nothing. `judge` is called if the file exists. Resolves to a sentence about the copy of
  * that file, which begins with a separator, or to an empty text.
@@ -32,19 +30,12 @@ const BLOCK_CHARACTERS = 65_536;
 export async function writeOutput(path: string, lines: Lines, judge: () => ExistingFile): Promise<string> {
   let failure: unknown;
   async function* blocks(): AsyncIterable<string> {
-    let text = '';
     try {
-      for await (const line of lines) {
-        text += `${line}\n`;
-        if (text.length < BLOCK_CHARACTERS) continue;
-        yield text;
-        text = '';
-      }
+      yield* inBlocks(lines);
     } catch (error) {
       failure = error;
       throw error;
     }
-    yield text;
   }
   try {
     const existing = existsSync(path) ? judge() : 'replace';
@@ -63,6 +54,19 @@ export async function writeOutput(path: string, lines: Lines, judge: () => Exist
       cause: error,
     });
   }
+}
+
+/** Replaces only an earlier page. */
+export async function writePage(path: string, lines: Lines): Promise<void> {
+  const { PAGE_START } = await import('../report/page.ts');
+  await writeOutput(path, lines, () => judgeByStart(path, PAGE_START));
+}
+
+/** Without a path, the page goes to stdout. */
+export async function showPage(screen: Screen, lines: Lines, path: string | undefined, name = 'Page'): Promise<void> {
+  if (path === undefined) return await resultLines(screen, lines);
+  await writePage(path, lines);
+  await screen.note(`${name} written to ${path}`);
 }
 
 async function copyAside(path: string): Promise<string> {

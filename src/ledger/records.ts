@@ -12,7 +12,7 @@ import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
-import { createPrivateFolder, fileError, pathExists, writeWholeFile } from '../storage/write-file.ts';
+import { createPrivateFolder, fileError, inBlocks, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
@@ -107,9 +107,6 @@ export interface StoredRecord {
   lines(): AsyncIterable<RecordLine>;
 }
 
-/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
-const BLOCK_CHARACTERS = 65_536;
-
 /** An inventory or a check replaces the earlier one of the device in one step, unless a newer version wrote that. */
 export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
   const subject =
@@ -128,19 +125,13 @@ export const ledgerPath = (
 /** Replaces a file of the ledger in one step. `what` begins the message of an error. */
 export async function writeLines(path: string, what: string, head: object, lines: Iterable<object>): Promise<void> {
   const folder = dirname(path);
-  function* blocks(): Iterable<string> {
-    let text = `${JSON.stringify(head)}\n`;
-    for (const line of lines) {
-      text += `${JSON.stringify(line)}\n`;
-      if (text.length < BLOCK_CHARACTERS) continue;
-      yield text;
-      text = '';
-    }
-    yield text;
+  function* texts(): Iterable<string> {
+    yield JSON.stringify(head);
+    for (const line of lines) yield JSON.stringify(line);
   }
   await createLedgerFolder(folder, what);
   try {
-    await writeWholeFile(path, blocks());
+    await writeWholeFile(path, inBlocks(texts()));
   } catch (error) {
     throw fileError(error, `${what} cannot be written to ${folder}`);
   }

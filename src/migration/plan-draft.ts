@@ -10,8 +10,7 @@ import { finalSentencesOfAll } from '../plan/forecast/highlights.ts';
 import { sealedPlan, writeMigrationPlan } from '../plan/saved/migration-plan-file.ts';
 import { listedName, rowFinder } from '../plan/selection/listed-keys.ts';
 import { isInWave } from '../plan/selection/read-key-list.ts';
-import type { Listing } from '../plan-model/key-list.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { type Listing, namedKey } from '../plan-model/key-list.ts';
 import {
   type MigrationPlan,
   mayExpose,

@@ -3,6 +3,7 @@
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../keys/certificate-changes.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
@@ -20,11 +21,11 @@ import { namedDevice } from '../session/devices/open-devices.ts';
 import { runsIn } from '../session/project/find-run.ts';
 import { readDevices } from '../session/project/read-devices.ts';
 import { recordMigration } from '../session/project/read-migration.ts';
-import { readRun, recordOf } from '../session/project/read-run.ts';
+import { recordOf, withRecord } from '../session/project/read-run.ts';
 import { continueRun } from '../session/runs/continue-run.ts';
 import { keyListOf } from '../session/runs/ready-run.ts';
 import type { Follow } from '../session/runs/start-run.ts';
-import { isOver, readRunRecord } from '../standing/run-record.ts';
+import { isOver } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { givenInputs, type MigrationOptions, type Work } from './stage.ts';
@@ -104,8 +105,7 @@ function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {
 type WrittenFiles = Readonly<Record<'requests' | 'publicKeyFiles', string[]>>;
 
 async function addWrittenFiles(home: string, run: string, written: WrittenFiles): Promise<void> {
-  await readRun(home, run, async (journal, isOwned) => {
-    const record = readRunRecord(journal, isOwned);
+  await withRecord(home, run, async (record) => {
     for await (const { item } of record.items(['replaced', 'migrated'])) {
       const { request, publicKey } = record.textsOf(item.index);
       if (request !== undefined) written.requests.push(relative('.', request));
@@ -138,11 +138,8 @@ export async function resumeOwnRuns(
   const results: RunResult[] = [];
   for (const run of (await runsIn(options.home)).toReversed()) {
     // The check names the runs that cannot be read.
-    const record = await recordOf(options.home, run).catch((error: unknown) => {
-      if (error instanceof KeyferryError) return null;
-      throw error;
-    });
-    if (record === null || isOver(record.state)) continue;
+    const record = await recordOf(options.home, run).catch(operatorError);
+    if (record instanceof KeyferryError || isOver(record.state)) continue;
     const [owner, stage] = [migrationOf(record.plan), stageOf(record.plan)];
     const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
     if (isOwn && digest !== undefined && record.plan.migrationPlan?.digest !== digest) {
@@ -185,8 +182,8 @@ export async function resumeOwnRuns(
 async function hasOtherWaves({ home, wave }: MigrationOptions, run: string): Promise<boolean> {
   if (wave === undefined) return false;
   const { isInWave } = await import('../plan/selection/read-key-list.ts');
-  return await readRun(home, run, async (journal, isOwned) => {
-    for await (const { item } of readRunRecord(journal, isOwned).items()) {
+  return await withRecord(home, run, async (record) => {
+    for await (const { item } of record.items()) {
       const { source, action } = item;
       if (action !== 'move' || source.kind !== 'key') continue;
       // Public keys and other objects follow their keys, and have no wave of their own.

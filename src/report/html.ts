@@ -388,15 +388,8 @@ export async function* htmlReport(
     shares: sharesOf(record),
     sections: [
       ['What needs attention', attentionOf(record, found, overview)],
-      ...(plan.exposesPlaintext ? [['Plaintext', plaintextOf(plan)] as const] : []),
-      ...(exceptions === ''
-        ? []
-        : [
-            [
-              `${failed.length === 0 ? 'Keys' : 'Other keys'} that did not simply move, and where they are now`,
-              exceptions,
-            ] as const,
-          ]),
+      ['Plaintext', plan.exposesPlaintext ? plaintextOf(plan) : ''],
+      [`${failed.length === 0 ? 'Keys' : 'Other keys'} that did not simply move, and where they are now`, exceptions],
       ['How the run went', courseOf(record, found)],
       ['Devices', deviceTable(record.devices)],
       ['Comparison with the source', verifiedOf(record, found)],

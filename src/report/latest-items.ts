@@ -4,8 +4,7 @@
  * ended. The ledger says what that proves.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { StoredItem } from '../journal/journal.ts';
-import { targetKeyOf } from '../journal/journal.ts';
+import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { ByName } from '../keys/by-name.ts';
 import { compactLocator, sharedText } from '../keys/compact-record.ts';
 import type { Locator } from '../keys/key-record.ts';

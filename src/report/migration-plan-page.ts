@@ -216,7 +216,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   const asks = (head.asks ?? []).map((text) => html`<li>${text}</li>`);
   const sections: readonly (readonly [string, Content])[] = [
     ['What will happen', whatHappens(plan, working)],
-    ...(waves === null ? [] : [['The waves', waves] as const]),
+    ['The waves', waves ?? ''],
     ['Devices and duration', devicesAndDuration(plan, working)],
     [
       'What cannot be undone',
@@ -227,10 +227,8 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       'What needs consent',
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
-    ...(asks.length === 0 ? [] : [['What the whole migration will ask for', html`<ol>${asks}</ol>`] as const]),
-    ...(blocks.length === 0
-      ? []
-      : [['What is blocked', html`<div class="attention">${bullets(blocks)}</div>`] as const]),
+    ['What the whole migration will ask for', asks.length === 0 ? '' : html`<ol>${asks}</ol>`],
+    ['What is blocked', blocks.length === 0 ? '' : html`<div class="attention">${bullets(blocks)}</div>`],
     [`What stays behind on ${head.from}`, bullets(whatStays(plan, lines), 'This plan leaves out no object.')],
     [
       'Signatures',

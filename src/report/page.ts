@@ -47,6 +47,7 @@ export interface Page<Key> {
   readonly sentence: string;
   /** The parts of the bar below `sentence`, or another picture in its place. */
   readonly shares: readonly Share[] | Markup;
+  /** A section whose content is the empty text is left out. */
   readonly sections: readonly (readonly [heading: string, content: Content])[];
   readonly columns: readonly string[];
   readonly keys: Iterable<Key>;
@@ -93,7 +94,7 @@ export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
 <main data-part="top">
 <header>${banner === undefined ? '' : html`<p class="banner">${banner}</p>`}<p class="soft">${subtitle}</p><h1>${sentence}</h1></header>
 ${shares instanceof Markup ? shares : countsBar(shares)}
-${sections.map(sectionOf)}</main>
+${sections.filter(([, content]) => content !== '').map(sectionOf)}</main>
 <section class="screen"><h2>All keys</h2>
 <p><input id="search" type="search" placeholder="Search, for example: payments failed" aria-label="Search keys"> <span id="matches" class="soft" role="status"></span></p>
 <div class="wide"><table class="keys"><thead><tr>${headings}</tr></thead><tbody id="rows"></tbody></table></div>
@@ -136,8 +137,7 @@ export const bullets = (texts: readonly Content[], none = ''): Markup =>
  * problems.
  */
 export function attention(problems: readonly Content[], notes: readonly string[], detail: Content = ''): Markup {
-  const list = (texts: readonly Content[]): Content =>
-    texts.length === 0 ? '' : html`<ul>${texts.map((text) => html`<li>${text}</li>`)}</ul>`;
+  const list = (texts: readonly Content[]): Content => (texts.length === 0 ? '' : bullets(texts));
   const isCalm = problems.length === 0 && detail === '';
   const first = isCalm
     ? html`<div class="attention none">Nothing.</div>`

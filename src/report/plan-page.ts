@@ -173,9 +173,9 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
     sections: [
       ['What needs attention', attention(problems, notes, keysWith(plan, 'block'))],
       [`${things} that ${will}`, keysWith(plan, 'move') || html`<p>None.</p>`],
-      ...(skip === 0 ? [] : [[`${things} that stay`, keysWith(plan, 'skip')] as const]),
-      ...(summary.duplicate === 0 ? [] : [[`${things} that are already there`, keysWith(plan, 'duplicate')] as const]),
-      ...(effects.length === 0 ? [] : [['Effects', facts([['Devices and files', effects]])] as const]),
+      [`${things} that stay`, keysWith(plan, 'skip')],
+      [`${things} that are already there`, keysWith(plan, 'duplicate')],
+      ['Effects', effects.length === 0 ? '' : facts([['Devices and files', effects]])],
       ['What will be done', stepsOf(head)],
       [
         'Devices',

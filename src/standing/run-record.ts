@@ -4,12 +4,12 @@
  */
 
 import { type Approvals, readApprovals } from '../approvals/state.ts';
-import type { LeftWrappingKey } from '../journal/entry.ts';
 import {
   type DeviceModel,
   type Entry,
   type EntryScope,
   type ItemState,
+  type LeftWrappingKey,
   ROLLBACK_CHECK,
   type RollbackScope,
   VERIFY_CHECK,

@@ -335,3 +335,18 @@ export function isWritable(folder: string): boolean {
     return false;
   }
 }
+
+/** Lines are written in blocks of this many characters, because each write is a system call. */
+const BLOCK_CHARACTERS = 65_536;
+
+/** Joins lines to the parts of a file, so that a large file is never in memory as a whole. */
+export async function* inBlocks(lines: Iterable<string> | AsyncIterable<string>): AsyncIterable<string> {
+  let text = '';
+  for await (const line of lines) {
+    text += `${line}\n`;
+    if (text.length < BLOCK_CHARACTERS) continue;
+    yield text;
+    text = '';
+  }
+  yield text;
+}

@@ -2,11 +2,11 @@
 
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
-import { PAGE_START } from '../../report/page.ts';
 import { deviceOpener, withOpenDevice } from '../../session/devices/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
+import { writePage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { Shell } from '../shell.ts';
 import { INTERRUPTED } from '../terminal/interrupts.ts';
@@ -14,7 +14,6 @@ import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { caseText, showTest, testPage } from '../views/device-test-view.ts';
 import type { DevicesOptions } from './devices.ts';
-import { writeReport } from './report.ts';
 
 /** The cases make one call after the other. */
 const SESSIONS = 2;
@@ -43,7 +42,7 @@ export async function devicesTest(
     await showTest(createScreen(shell.io), options.json, name, test);
     const path = options.out ?? `${TEST_LABEL}-${name}.html`;
     await warnAboutName(shell, path, 'html');
-    await writeReport(path, [testPage(test, { description, version: packageVersion(), at: Date.now() })], PAGE_START);
+    await writePage(path, [testPage(test, { description, version: packageVersion(), at: Date.now() })]);
     await shell.notice(
       `Wrote ${path}. It has no secrets and no labels of your keys, so you can send it to the project.`,
     );

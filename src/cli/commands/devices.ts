@@ -1,13 +1,13 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
 import { readDevices } from '../../session/project/read-devices.ts';
 import { adapterOf } from '../../session/project/registry.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import type { DeviceLine } from '../views/devices-view.ts';
-import { showDevices } from '../views/devices-view.ts';
+import { type DeviceLine, showDevices } from '../views/devices-view.ts';
 
 export interface DevicesOptions extends CommonOptions {
   /** The name of the device to test. With one more name, it is the source of the trials. */
@@ -43,8 +43,7 @@ export async function devices(shell: Shell, names: readonly string[], options: D
         const description = await withOpenDevice(shell, settings, open, async (bound) => bound.description);
         return { settings, description, error: null };
       } catch (error) {
-        if (!(error instanceof KeyferryError)) throw error;
-        return { settings, description: null, error };
+        return { settings, description: null, error: operatorError(error) };
       }
     }),
   );

@@ -9,16 +9,14 @@ import type { MigrationDocument } from '../../report/documents.ts';
 import { objectLines } from '../../report/migration-plan-lines.ts';
 import { migrationPlanPage } from '../../report/migration-plan-page.ts';
 import { withCarried } from '../../report/open-work-json.ts';
-import { PAGE_START } from '../../report/page.ts';
+import { showPage } from '../output-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
-import { tableLines } from '../terminal/table.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
 import { followingStage } from '../views/follow-run.ts';
-import { LABEL, REASON_COLUMN } from '../views/item-table.ts';
+import { LABEL, REASON_COLUMN, showTable } from '../views/item-table.ts';
 import { showMigrationPlan } from '../views/migration-view.ts';
 import { showNext } from '../views/next-view.ts';
 import type { PlanOptions } from './plan.ts';
-import { writeReport } from './report.ts';
 
 type ShowOptions = CommonOptions & Partial<Pick<PlanOptions, 'html' | 'format' | 'out' | 'items'>>;
 
@@ -66,25 +64,19 @@ async function show(
   document: MigrationDocument,
   options: ShowOptions,
 ): Promise<void> {
-  const page = options.format === undefined ? options.html : options.out;
-  if (options.format !== undefined && page === undefined) return await resultLines(screen, migrationPlanPage(plan));
-  if (options.format === undefined) {
-    if (options.json)
-      await screen.json({
-        ...withCarried(document, options.carried),
-        items: options.items ? objectLines(plan) : undefined,
-      });
-    else await showMigrationPlan(screen, document, { ...options, cutOver: false, asks: plan.head.asks });
-    if (options.items && !options.json) await showObjects(screen, plan);
+  if (options.format !== undefined) return await showPage(screen, migrationPlanPage(plan), options.out);
+  if (options.json) {
+    const items = options.items ? objectLines(plan) : undefined;
+    await screen.json({ ...withCarried(document, options.carried), items });
+  } else {
+    await showMigrationPlan(screen, document, { ...options, cutOver: false, asks: plan.head.asks });
+    if (options.items) await showObjects(screen, plan);
   }
-  if (page === undefined) return;
-  await writeReport(page, migrationPlanPage(plan), PAGE_START);
-  await screen.note(`Page written to ${page}`);
+  if (options.html !== undefined) await showPage(screen, migrationPlanPage(plan), options.html);
 }
 
 function showObjects(screen: Screen, plan: MigrationPlan): Promise<void> {
-  const { styles, width } = screen;
   const columns = [LABEL, { title: 'NEW NAME' }, { title: 'TYPE' }, { title: 'WHAT HAPPENS' }, REASON_COLUMN];
   const rows = objectLines(plan).map(({ label, newName, type, what, why }) => [label, newName, type, what, why]);
-  return resultLines(screen, tableLines(rows, { columns, styles, width }));
+  return showTable(screen, columns, rows);
 }

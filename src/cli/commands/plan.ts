@@ -9,16 +9,15 @@ import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import { readPlaybook } from '../../session/project/named-playbook.ts';
 import { saysMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import { adapterOf } from '../../session/project/registry.ts';
-import type { BoundPlaybook } from '../../session/runs/bound-playbook.ts';
-import { bindPlaybook } from '../../session/runs/bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook } from '../../session/runs/bound-playbook.ts';
 import { keyListOf, type ListOptions, planFor } from '../../session/runs/ready-run.ts';
+import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
 import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
-import { writeReport } from './report.ts';
 
 export interface PlanOptions extends ListOptions {
   readonly out?: string;
@@ -78,7 +77,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
   try {
     const plan = await planFor(shell, bound, options);
     const screen = createScreen(shell.io);
-    if (options.format === 'html') return await onlyPage(screen, plan, options.out);
+    if (options.format === 'html') return await showPlanPage(screen, plan, options.out);
     if (options.out !== undefined) {
       await writePlanFile(options.out, plan, { force: options.force });
     }
@@ -87,7 +86,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
       await screen.note(
         `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
       );
-    await writePage(screen, plan, options.html);
+    if (options.html !== undefined) await showPlanPage(screen, plan, options.html);
     await showUnfinishedRuns(shell, plan, options);
     if (!options.json) {
       await showOtherRoutes(screen, plan, bound);
@@ -145,25 +144,14 @@ export async function showPlan(
     return await (await import('./migration-plan.ts')).showSavedPlan(shell, file, options);
   const plan = await readPlanFile(file);
   const screen = createScreen(shell.io);
-  if (options.format === 'html') return await onlyPage(screen, plan, options.out);
+  if (options.format === 'html') return await showPlanPage(screen, plan, options.out);
   await printPlan(screen, plan, options);
-  await writePage(screen, plan, options.html);
+  if (options.html !== undefined) await showPlanPage(screen, plan, options.html);
   return isBlocked(plan.head) ? 3 : 0;
 }
 
-/** Returns the exit code of the command. */
-async function onlyPage(screen: Screen, plan: Plan, path: string | undefined): Promise<number> {
-  if (path === undefined) await resultLines(screen, (await import('../../report/plan-page.ts')).planPage(plan));
-  else await writePage(screen, plan, path);
+/** Resolves to the exit code of the plan. */
+async function showPlanPage(screen: Screen, plan: Plan, path: string | undefined): Promise<number> {
+  await showPage(screen, (await import('../../report/plan-page.ts')).planPage(plan), path);
   return isBlocked(plan.head) ? 3 : 0;
-}
-
-async function writePage(screen: Screen, plan: Plan, path: string | undefined): Promise<void> {
-  if (path === undefined) return;
-  const [{ planPage }, { PAGE_START }] = await Promise.all([
-    import('../../report/plan-page.ts'),
-    import('../../report/page.ts'),
-  ]);
-  await writeReport(path, planPage(plan), PAGE_START);
-  await screen.note(`Page written to ${path}`);
 }

@@ -8,9 +8,9 @@ import { allRunsIn, migrationPageIn, overviewIn } from '../../migration/evidence
 import type { AllRuns } from '../../report/all-runs.ts';
 import type { Mappings } from '../../report/mapping.ts';
 import { findRun } from '../../session/project/find-run.ts';
-import { readRun } from '../../session/project/read-run.ts';
-import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
-import { judgeByStart, type Lines, writeOutput } from '../output-file.ts';
+import { withRecord } from '../../session/project/read-run.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
+import { judgeByStart, writeOutput } from '../output-file.ts';
 import { listFormat, warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -102,13 +102,8 @@ export async function report(
     return 0;
   }
   const run = await findRun(options.home, requestedRun);
-  await readRun(options.home, run, async (journal, isOwned) => {
-    await write(one(readRunRecord(journal, isOwned), options.home), `run ${run}`);
+  await withRecord(options.home, run, async (record) => {
+    await write(one(record, options.home), `run ${run}`);
   });
   return 0;
-}
-
-/** Replaces an earlier file that begins with `start`, but no other file. Writes the whole file or nothing. */
-export async function writeReport(path: string, lines: Lines, start: string): Promise<void> {
-  await writeOutput(path, lines, () => judgeByStart(path, start));
 }

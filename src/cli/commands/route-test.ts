@@ -4,16 +4,15 @@ import { triesRoutes } from '../../device/abilities.ts';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { testRoute } from '../../plan/wrapping/route-test.ts';
-import { PAGE_START } from '../../report/page.ts';
 import { deviceOpener, openDevices } from '../../session/devices/open-devices.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
+import { writePage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { kindText, movableKinds, routePage, summaryOf } from '../views/route-test-view.ts';
 import type { DevicesOptions } from './devices.ts';
-import { writeReport } from './report.ts';
 
 export async function routeTest(
   shell: Shell,
@@ -41,7 +40,7 @@ export async function routeTest(
     else await screen.result(`\n${from.name} to ${to.name}: ${summaryOf(kinds)}.`);
     const path = options.out ?? `${TEST_LABEL}-${from.name}-to-${to.name}.html`;
     await warnAboutName(shell, path, 'html');
-    await writeReport(path, [routePage(kinds, { ends, version: packageVersion(), at: Date.now() })], PAGE_START);
+    await writePage(path, [routePage(kinds, { ends, version: packageVersion(), at: Date.now() })]);
     await shell.notice(`Wrote ${path}. It has no names, labels or serial numbers, so you can send it to the project.`);
     return movableKinds(kinds) === 0 ? 1 : 0;
   } finally {

@@ -1,8 +1,4 @@
-/**
- * The commands `runs`, which lists the runs in the state directory, and `runs prune`, which deletes the journals of
- * finished runs.
- */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { runsIn } from '../../session/project/find-run.ts';
 import { ledgerIn } from '../../session/project/read-ledger.ts';
 import { recordOf } from '../../session/project/read-run.ts';
@@ -12,8 +8,7 @@ import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
-import type { ListedRun } from '../views/runs-view.ts';
-import { showPruned, showRuns } from '../views/runs-view.ts';
+import { type ListedRun, showPruned, showRuns } from '../views/runs-view.ts';
 
 export interface PruneOptions {
   readonly keep: number;
@@ -26,8 +21,7 @@ async function listedRuns(home: string): Promise<readonly ListedRun[]> {
     try {
       listed.push({ run, record: await recordOf(home, run), error: null });
     } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
-      listed.push({ run, record: null, error });
+      listed.push({ run, record: null, error: operatorError(error) });
     }
   }
   return listed;

@@ -2,15 +2,17 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { overviewIn } from '../../migration/evidence/read-overview.ts';
-import { outcomeWord } from '../../plan-model/work.ts';
+import { verbsOf } from '../../plan-model/work.ts';
+import { progressJson } from '../../report/json.ts';
 import { findRun, shortName } from '../../session/project/find-run.ts';
-import { readRun, recordOf } from '../../session/project/read-run.ts';
-import { isForWorkers, isOver, type RunRecord, readRunRecord } from '../../standing/run-record.ts';
+import { recordOf, withRecord } from '../../session/project/read-run.ts';
+import { isForWorkers, isOver, type RunRecord } from '../../standing/run-record.ts';
+import type { Progress } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
 import type { LivePage } from '../views/live-page.ts';
-import { type StatusView, statusView } from '../views/status-view.ts';
+import { showStatus, showStatusJson } from '../views/status-view.ts';
 
 export interface StatusOptions {
   readonly items: boolean;
@@ -35,23 +37,17 @@ export async function status(
   }
   const run = await findRun(options.home, requestedRun);
   const screen = createScreen(shell.io);
-  const view = statusView(screen, options.json);
-  if (options.watch) await watch(shell, run, { options, view });
-  await readRun(options.home, run, async (journal, isOwned) => {
-    const record = readRunRecord(journal, isOwned);
-    const whole = options.json ? null : await overviewIn(options.home);
-    if (options.items) await view.items(record.items(), outcomeWord(record.plan));
-    await view.summary(record, { hasItems: options.items, name: await shortName(options.home, run), whole });
+  if (options.watch) await watch(shell, run, options);
+  await withRecord(options.home, run, async (record) => {
+    if (options.json) return await showStatusJson(screen, record, options.items);
+    const whole = await overviewIn(options.home);
+    await showStatus(screen, record, { hasItems: options.items, name: await shortName(options.home, run), whole });
   });
   return 0;
 }
 
 /** Returns when the run is finished, or when no process works on it and no worker continues it. */
-async function watch(
-  shell: Shell,
-  run: string,
-  { options, view }: { readonly options: CommonOptions & StatusOptions; readonly view: StatusView },
-): Promise<void> {
+async function watch(shell: Shell, run: string, options: CommonOptions & StatusOptions): Promise<void> {
   const page = options.html ? await openPage(shell, run, options) : null;
   const display = await progressDisplay(shell.io, options.json);
   try {
@@ -64,7 +60,10 @@ async function watch(
       const hasEnded = isOver(record.state) || !(record.isOwned || isWaiting);
       const seen = JSON.stringify([record.state, record.counts]);
       if (seen !== last) {
-        await view.changed(record, display);
+        const state = record.state as Progress['state'];
+        if (options.json) await createScreen(shell.io).json(progressJson(record));
+        else
+          display.show({ state, work: verbsOf(record.plan).now, counts: record.counts, rate: null, etaSeconds: null });
         if (!hasEnded) page?.show(await pageOf(options.home, run, true));
       }
       last = seen;
@@ -88,9 +87,9 @@ async function openPage(shell: Shell, run: string, { home, json }: CommonOptions
 async function pageOf(home: string, run: string, isLive: boolean): Promise<string> {
   const { htmlReport } = await import('../../report/html.ts');
   const options = isLive ? { isLive } : { whole: await overviewIn(home) };
-  return await readRun(home, run, async (journal, isOwned) => {
+  return await withRecord(home, run, async (record) => {
     const lines: string[] = [];
-    for await (const line of htmlReport(readRunRecord(journal, isOwned), options)) lines.push(line);
+    for await (const line of htmlReport(record, options)) lines.push(line);
     return lines.join('\n');
   });
 }

@@ -1,11 +1,9 @@
-/** The command `validate`: lists all problems in playbooks with file, line and column. It needs no device. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { playbookWarnings } from '../../session/project/playbook-warnings.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
-import type { CheckedPlaybook } from '../views/validate-view.ts';
-import { showValidation } from '../views/validate-view.ts';
+import { type CheckedPlaybook, showValidation } from '../views/validate-view.ts';
 
 export async function validate(
   shell: Shell,
@@ -19,8 +17,7 @@ export async function validate(
       await sayUnusedFiles(playbook, shell.notice);
       checked.push({ file, title: playbook.title, error: null, warnings: playbookWarnings(file, playbook) });
     } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
-      checked.push({ file, title: null, error, warnings: [] });
+      checked.push({ file, title: null, error: operatorError(error), warnings: [] });
     }
   }
   await showValidation(createScreen(shell.io), checked, options.json);

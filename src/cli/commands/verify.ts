@@ -4,6 +4,7 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { withDevicePool } from '../../session/caller.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { knownRuns } from '../../session/project/read-ledger.ts';
@@ -41,8 +42,7 @@ async function verifyAll(shell: Shell, options: Options): Promise<number> {
   // Opening a run that cannot be read gives its error.
   for (const run of [...arrivals.keys(), ...ledger.unreadable].sort()) {
     const noteError = (error: unknown): void => {
-      if (!(error instanceof KeyferryError)) throw error;
-      unverified.push({ run, error });
+      unverified.push({ run, error: operatorError(error) });
     };
     // The output stays complete if a device is lost in the middle of a run.
     async function* untilError(items: AsyncIterable<VerifiedItem>): AsyncIterable<VerifiedItem> {

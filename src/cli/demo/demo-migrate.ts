@@ -18,7 +18,7 @@ import { PlainProgress, progressDisplay } from '../terminal/progress-display.ts'
 import { createScreen } from '../terminal/screen.ts';
 import { withSignals } from '../views/follow-run.ts';
 import { showMigrationResult, stageWork, withInputsIn } from '../views/migration-view.ts';
-import { resultText, runView } from '../views/run-view.ts';
+import { resultText, showFinishedRun } from '../views/run-view.ts';
 import { type Demo, seenFrom } from './demo-folder.ts';
 
 /** Ends the demo early. The reason is on the screen already. */
@@ -123,8 +123,7 @@ const following =
 /** Ends the demo after a run that has failed, or that the user has interrupted. */
 async function stopAt({ shell, dir, options }: Demo, result: RunResult): Promise<never> {
   const screen = createScreen(shell.io, options.carried);
-  const view = runView(screen, await progressDisplay(shell.io, true), options.json);
-  await view.finished(result, { isStage: true });
+  await showFinishedRun(screen, result, { json: options.json, isStage: true });
   if (!options.json) {
     const command = `cd ${quotedPath(dir)} && ${commandName(shell.io)} migrate`;
     await screen.text(`The demo has stopped before its end. To go on by hand:\n  ${escapeControls(command)}\n`);

@@ -22,6 +22,7 @@ export interface Column {
 
 export type Paint = (text: string) => string;
 export type Cell = string | { readonly text: string; readonly paint: Paint };
+export type Rows = AsyncIterable<readonly Cell[]> | Iterable<readonly Cell[]>;
 
 export interface TableOptions {
   readonly columns: readonly Column[];
@@ -117,10 +118,7 @@ function renderRow(row: readonly Cell[], widths: readonly number[], options: Tab
 }
 
 /** Yields the heading and the rows without line ends. Yields nothing if there are no rows. */
-export async function* tableLines(
-  rows: AsyncIterable<readonly Cell[]> | Iterable<readonly Cell[]>,
-  options: TableOptions,
-): AsyncIterable<string> {
+export async function* tableLines(rows: Rows, options: TableOptions): AsyncIterable<string> {
   let sample: (readonly Cell[])[] | null = [];
   let widths: readonly number[] = [];
   const heading = (): string[] => {

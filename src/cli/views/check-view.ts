@@ -7,8 +7,7 @@ import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../mig
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
-import { tableLines } from '../terminal/table.ts';
-import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
+import { LABEL, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
 import { isShort, type Verbosity } from './next-view.ts';
 
 interface ViewOptions extends Verbosity {
@@ -63,7 +62,7 @@ interface Listed extends Pick<ViewOptions, 'items'> {
 const SHOWN = 20;
 
 async function showText(screen: Screen, report: CheckReport, listed: Listed): Promise<void> {
-  const { styles, width } = screen;
+  const { styles } = screen;
   const { head, canGo, sentence, groups, problems } = report;
   const { rows, unusedRows, items } = listed;
   await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
@@ -88,7 +87,7 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
     decision === null ? reason : `left behind by ${decision.by}: ${decision.reason}`,
   ]);
   const columns = [LABEL, { title: 'ID', shrinkTo: 9, cut: 'middle' } as const, { title: 'TYPE' }, REASON_COLUMN];
-  await resultLines(screen, tableLines(cells, { columns, styles, width }));
+  await showTable(screen, columns, cells);
   if (rows.length > shown.length)
     await screen.result(styles.dim(`… and ${count(rows.length - shown.length)} more; --items shows all`));
   for (const problem of problems) await screen.result(styles.red(escapeControls(problem)));
@@ -112,7 +111,7 @@ async function showAdvice(screen: Screen, { groups, lostUses }: CheckReport, isO
 }
 
 async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void> {
-  const { styles, width } = screen;
+  const { styles } = screen;
   const { label, id, kind, mayGo, decision, needs } = object;
   const shown = object.name ?? label;
   const name = `${shown} (${id === '' || shown === `id ${id}` ? kind : `${kind}, id ${id}`})`.trim();
@@ -130,5 +129,5 @@ async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void>
     return [need.title, answers[need.state], advice === undefined ? need.text : `${need.text}. ${advice}`];
   });
   const columns = [{ title: 'NEED' }, { title: 'ANSWER' }, REASON_COLUMN];
-  await resultLines(screen, tableLines(cells, { columns, styles, width }));
+  await showTable(screen, columns, cells);
 }

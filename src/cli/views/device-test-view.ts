@@ -75,7 +75,17 @@ export interface TestOrigin {
   readonly at: number;
 }
 
-export const PAGE_FOOTER = html`<footer><p class="soft">This page has no secrets, no serial number and no labels of keys.</p></footer>`;
+/** The frame of the pages that people send to the project. */
+export const pageToSend = (title: string, main: Markup): string =>
+  PAGE_START +
+  html`${pageHead(title)}
+<body><main>
+${main}
+</main>
+<footer><p class="soft">This page has no secrets, no serial number and no labels of keys.</p></footer>
+</body>
+</html>
+`.text;
 
 export function deviceFacts({ adapter, driver, trust, firmware, capabilities }: DeviceDescription): Markup {
   const list = (names: readonly string[]): readonly string[] => [names.join(', ') || 'nothing'];
@@ -96,20 +106,13 @@ export function testPage(test: DeviceTest, { description, version, at }: TestOri
   const problems = withStatus(test, 'failed').map(({ name, reason }) => `${name}. ${reason}`);
   if (test.left?.length !== 0) problems.push('Keys of the test may be left on the device.');
   const rows = test.cases.map(({ name, status, reason }) => [STATUSES[status].words, name, reason]);
-  const page = html`${pageHead(title)}
-<body><main>
-<header><p class="soft">Conformance test by keyferry ${version}, ${time(at)}</p><h1>${title}</h1></header>
+  const main = html`<header><p class="soft">Conformance test by keyferry ${version}, ${time(at)}</p><h1>${title}</h1></header>
 ${countsBar(sharesOf(test))}
 <h2>Needs attention</h2>
 ${attention(problems, [])}
 <h2>Device</h2>
 ${deviceFacts(description)}
 <h2>All cases</h2>
-${table(['Result', 'Case', 'Reason'], rows)}
-</main>
-${PAGE_FOOTER}
-</body>
-</html>
-`;
-  return `${PAGE_START}${page.text}`;
+${table(['Result', 'Case', 'Reason'], rows)}`;
+  return pageToSend(title, main);
 }

@@ -11,10 +11,11 @@ import type { Follow } from '../../session/runs/start-run.ts';
 import { isOver } from '../../standing/run-record.ts';
 import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
-import { createScreen } from '../terminal/screen.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
 import { findStanding, showStanding } from './next-view.ts';
-import { type RunView, runView } from './run-view.ts';
+import { showFinishedRun } from './run-view.ts';
 
 type RunPlace = Pick<CommonOptions, 'home' | 'json' | 'carried' | 'folder'>;
 
@@ -49,22 +50,21 @@ export async function withSignals(
 }
 
 const followingUntil =
-  (shell: Shell, options: RunPlace & Verbosity, finish: (view: RunView, result: RunResult) => Promise<void>): Follow =>
+  (shell: Shell, options: RunPlace & Verbosity, finish: (screen: Screen, result: RunResult) => Promise<void>): Follow =>
   async (begin) => {
     requireNoSignal(shell);
     const display = await progressDisplay(shell.io, options.json);
-    const view = runView(createScreen(shell.io, options.carried), display, options.json);
+    const say = (text: string): void => {
+      if (!options.json) display.say(text);
+    };
     const isBrief = options.verbose === false && shell.io.stderr.columns() !== null;
     const notice: RunObserver['notice'] = (text, kind) => {
-      if (!isBrief || kind !== 'routine') view.observer.notice(text);
+      if (!isBrief || kind !== 'routine') say(escapeControls(text));
     };
     try {
-      const result = await withSignals(
-        shell,
-        () => begin({ ...view.observer, notice }),
-        (text) => view.say(text),
-      );
-      await finish(view, result);
+      const result = await withSignals(shell, () => begin({ progress: (now) => display.show(now), notice }), say);
+      display.stop();
+      await finish(createScreen(shell.io, options.carried), result);
       return result;
     } finally {
       display.stop();
@@ -72,22 +72,22 @@ const followingUntil =
   };
 
 export const following = (shell: Shell, options: RunPlace): Follow =>
-  followingUntil(shell, options, async (view, result) => {
+  followingUntil(shell, options, async (screen, result) => {
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
     const standing = isOfMigration
       ? await findStanding({ home: options.home, folder: options.folder }, { name: migrationOf(result.plan) })
       : undefined;
     const name = await shortName(options.home, result.run);
-    await view.finished(result, { name, isStage: standing !== undefined });
-    await showStanding(createScreen(shell.io, options.carried), standing, options);
+    await showFinishedRun(screen, result, { json: options.json, name, isStage: standing !== undefined });
+    await showStanding(screen, standing, options);
   });
 
 /** For a run that is one stage of a migration. The command says what comes next, and prints the only JSON. */
 export const followingStage = (shell: Shell, options: RunPlace): Follow =>
-  followingUntil(shell, options, async (view, result) => {
+  followingUntil(shell, options, async (screen, result) => {
     if (options.json || result.error?.code === 'approval-waiting') return;
-    await view.finished(result, { name: result.run, isStage: result.exitCode === 0 || !isOver(result.state) });
+    await showFinishedRun(screen, result, { json: false, isStage: result.exitCode === 0 || !isOver(result.state) });
   });
 
 /** Returns the exit code. */

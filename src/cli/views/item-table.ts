@@ -2,7 +2,8 @@
 import { type KeyRecord, shownLabel, shownName } from '../../keys/key-record.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import type { Cell, Column, Paint } from '../terminal/table.ts';
+import { resultLines, type Screen } from '../terminal/screen.ts';
+import { type Cell, type Column, type Paint, type Rows, tableLines } from '../terminal/table.ts';
 
 export const LABEL: Column = { title: 'LABEL', shrinkTo: 12, cut: 'middle', isImportant: true };
 export const REASON_COLUMN: Column = { title: 'WHY', wraps: true };
@@ -15,3 +16,7 @@ export const labelOfKey = (key: KeyRecord): string =>
 
 export const labelOfItem = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
   source.kind === 'key' ? labelOfKey(source.record) : label;
+
+export function showTable(screen: Screen, columns: readonly Column[], rows: Rows): Promise<void> {
+  return resultLines(screen, tableLines(rows, { columns, styles: screen.styles, width: screen.width }));
+}

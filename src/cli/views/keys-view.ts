@@ -6,11 +6,11 @@ import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { keyJson } from '../../report/key-json.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { type Cell, tableLines } from '../terminal/table.ts';
-import { LABEL, labelOfKey, paintedCell, REASON_COLUMN } from './item-table.ts';
+import type { Cell } from '../terminal/table.ts';
+import { LABEL, labelOfKey, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
 
 export const showKeys = (screen: Screen, keys: readonly KeyRecord[], isJson: boolean): Promise<void> =>
-  isJson ? resultLines(screen, jsonLines(keys)) : showTable(screen, keys);
+  isJson ? resultLines(screen, jsonLines(keys)) : showText(screen, keys);
 
 function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
   let previous = '';
@@ -23,8 +23,8 @@ function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
   yield `${start}${previous}]}`;
 }
 
-async function showTable(screen: Screen, keys: readonly KeyRecord[]): Promise<void> {
-  const { styles, width } = screen;
+async function showText(screen: Screen, keys: readonly KeyRecord[]): Promise<void> {
+  const { styles } = screen;
   const columns = [
     LABEL,
     { title: 'ID', shrinkTo: 8 },
@@ -37,7 +37,7 @@ async function showTable(screen: Screen, keys: readonly KeyRecord[]): Promise<vo
   function* rows(): Iterable<readonly Cell[]> {
     for (const record of keys) yield row(record, styles);
   }
-  await resultLines(screen, tableLines(rows(), { columns, styles, width }));
+  await showTable(screen, columns, rows());
   const uncounted = uncountedText(keys);
   const total = `${quantity(keys.filter(countsAsKey).length, 'key')}${uncounted && `, not counting ${uncounted}`}`;
   await screen.result(keys.length === 0 ? 'No keys.' : styles.dim(total));

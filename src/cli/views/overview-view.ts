@@ -14,8 +14,8 @@ import { needsPeople } from '../../standing/tasks.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { type Paint, tableLines } from '../terminal/table.ts';
-import { LABEL, paintedCell } from './item-table.ts';
+import type { Paint } from '../terminal/table.ts';
+import { LABEL, paintedCell, showTable } from './item-table.ts';
 import { showNext, showOpenWork } from './next-view.ts';
 
 export interface OverviewOptions {
@@ -120,13 +120,13 @@ async function showConcern(
 }
 
 async function showItems(screen: Screen, overview: Overview): Promise<void> {
-  const { styles, width } = screen;
+  const { styles } = screen;
   const rows = [...placeRows(overview)].map(({ name, kind, place, words, run }) => {
     const paint: Paint = styles[LOOKS[place][1]];
     return [name, kind, paintedCell(words, paint), run ?? '-'];
   });
   const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
-  await resultLines(screen, tableLines(rows, { columns, styles, width }));
+  await showTable(screen, columns, rows);
   await screen.text('\n');
 }
 

@@ -37,9 +37,9 @@ import { planJson } from '../../report/plan-json.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { type Cell, type Column, tableLines } from '../terminal/table.ts';
+import type { Cell, Column } from '../terminal/table.ts';
 import { deviceKind } from './device-kind.ts';
-import { LABEL, labelOfItem, REASON_COLUMN } from './item-table.ts';
+import { LABEL, labelOfItem, REASON_COLUMN, showTable } from './item-table.ts';
 
 export interface PlanViewOptions {
   readonly json: boolean;
@@ -91,9 +91,9 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
       escapeControls(sentence),
       ...(at === length - 1 ? [''] : []),
     ]),
-    ...effectSection(head.effects, styles),
+    ...section('Effects:', effectLines(head.effects), styles),
     ...noteLines(head, styles),
-    ...differenceLines(differenceSentences(head.differences), styles),
+    ...section(DIFFERENCES, differenceSentences(head.differences), styles),
   ]);
   await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
   const verbs = verbsOf(head);
@@ -118,7 +118,7 @@ async function showLines(screen: Screen, lines: readonly string[]): Promise<void
 
 async function showItems(screen: Screen, title: string, items: readonly PlanItem[], allItems: boolean): Promise<void> {
   if (items.length === 0) return;
-  const { styles, width } = screen;
+  const { styles } = screen;
   const shown = allItems ? items : items.slice(0, SHOWN);
   const isOfFiles = shown[0]?.source.kind === 'file';
   const columns = isOfFiles
@@ -126,13 +126,8 @@ async function showItems(screen: Screen, title: string, items: readonly PlanItem
     : [LABEL, ID, { title: 'TYPE' }, { title: 'KCV' }];
   const hasReasons = shown.some((item) => reasonsOf(item) !== '');
   await showLines(screen, [styles.bold(title)]);
-  await resultLines(
-    screen,
-    tableLines(
-      shown.map((item) => itemRow(item, screen.withOptions(reasonsOf(item)))),
-      { columns: hasReasons ? [...columns, REASON_COLUMN] : columns, styles, width },
-    ),
-  );
+  const rows = shown.map((item) => itemRow(item, screen.withOptions(reasonsOf(item))));
+  await showTable(screen, hasReasons ? [...columns, REASON_COLUMN] : columns, rows);
   if (items.length > shown.length)
     await showLines(screen, [styles.dim(`… and ${count(items.length - shown.length)} more; --items shows all`)]);
   await showLines(screen, ['']);
@@ -182,7 +177,7 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ...stepLines('Steps to know about:', weighty, styles),
     ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
     ...noteLines({ ...head, warnings: head.warnings.filter((warning) => !isAboutHalves(warning)) }, styles),
-    ...differenceLines(notableDifferences(head), styles),
+    ...section(DIFFERENCES, notableDifferences(head), styles),
     ...counted(`Will ${will}:`, 'move', () => ['']),
     ...counted('  With a new name:', 'move', ({ source }) => (source.kind === 'key' && source.newName ? [''] : [])),
     ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
@@ -287,11 +282,6 @@ function noteLines(head: PlanHead, styles: Styles): string[] {
   return lines.length === 0 ? [] : [...lines, ''];
 }
 
-function effectSection(effects: PlanHead['effects'], styles: Styles): string[] {
-  const lines = effectLines(effects).map((line) => `  ${escapeControls(line)}`);
-  return lines.length === 0 ? [] : [styles.bold('Effects:'), ...lines, ''];
-}
-
 function* itemEffectLines(head: PlanHead, items: readonly PlanItem[], noun: string, styles: Styles): Iterable<string> {
   if (head.effects?.some(({ isOfItems }) => isOfItems) !== true) return;
   yield styles.bold(`Effects for each ${noun}:`);
@@ -301,9 +291,11 @@ function* itemEffectLines(head: PlanHead, items: readonly PlanItem[], noun: stri
   yield '';
 }
 
-function differenceLines(sentences: readonly string[], styles: Styles): string[] {
+const DIFFERENCES = 'Attributes that differ on the copies:';
+
+function section(title: string, sentences: readonly string[], styles: Styles): string[] {
   const lines = sentences.map((sentence) => `  ${escapeControls(sentence)}`);
-  return lines.length === 0 ? [] : [styles.bold('Attributes that differ on the copies:'), ...lines, ''];
+  return lines.length === 0 ? [] : [styles.bold(title), ...lines, ''];
 }
 
 function closingLines(head: PlanHead, nouns: string, styles: Styles): string[] {

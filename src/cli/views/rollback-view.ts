@@ -5,8 +5,8 @@ import { jsonListLines } from '../../report/json.ts';
 import { rollbackJson } from '../../session/runs/roll-back-run.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
-import { type Cell, tableLines } from '../terminal/table.ts';
-import { LABEL, paintedCell } from './item-table.ts';
+import type { Cell } from '../terminal/table.ts';
+import { LABEL, paintedCell, showTable } from './item-table.ts';
 
 export interface RollbackCounts {
   /** Plan indexes of the keys that can be rolled back. */
@@ -110,7 +110,7 @@ async function showText(
   items: AsyncIterable<RollbackItem>,
   { run, kind, noun, allItems }: ViewOptions,
 ): Promise<RollbackCounts> {
-  const { styles, width } = screen;
+  const { styles } = screen;
   const { heading, stays: stayed, isDeleted } = KINDS[kind];
   const tally = new Tally();
   const limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
@@ -130,7 +130,7 @@ async function showText(
       leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
   }
   const columns = [LABEL, { title: heading }, { title: 'REASON, OR OBJECTS', wraps: true }];
-  await resultLines(screen, tableLines([...staying, ...leaving], { columns, styles, width }));
+  await showTable(screen, columns, [...staying, ...leaving]);
   const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
   if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
   await screen.result(`${SUMMARIES[kind](tally, noun)}  ${styles.dim(`run ${run}`)}`);

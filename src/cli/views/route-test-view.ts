@@ -7,10 +7,10 @@ import { weakPartsOf } from '../../keys/wrap-mechanism.ts';
 import type { KindResult } from '../../plan/wrapping/route-test.ts';
 import { obstacleInWords } from '../../plan-model/trial-sentences.ts';
 import { html } from '../../report/markup.ts';
-import { PAGE_START, pageHead, table } from '../../report/page.ts';
+import { table } from '../../report/page.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
-import { deviceFacts, PAGE_FOOTER } from './device-test-view.ts';
+import { deviceFacts, pageToSend } from './device-test-view.ts';
 
 const VERDICTS = {
   works: { words: 'works', colour: 'green' },
@@ -65,20 +65,13 @@ export function routePage(results: readonly KindResult[], { ends, version, at }:
     return [result.kind, VERDICTS[trial?.result ?? 'refused'].words, trial === undefined ? NO_MECHANISM : best];
   });
   const rows = results.flatMap(({ kind, trials }) => trials.map((trial) => [kind, ...cellsOf(trial)]));
-  const page = html`${pageHead(title)}
-<body><main>
-<header><p class="soft">Trials by keyferry ${version}, ${time(at)}</p><h1>${title}: ${summaryOf(results)}</h1></header>
+  const main = html`<header><p class="soft">Trials by keyferry ${version}, ${time(at)}</p><h1>${title}: ${summaryOf(results)}</h1></header>
 ${table(['Kind of key', 'Result', 'Best mechanism'], overview)}
 <h2>Source</h2>
 ${deviceFacts(source.description)}
 <h2>Target</h2>
 ${deviceFacts(target.description)}
 <h2>All trials</h2>
-${table(['Kind of key', 'Mechanism', 'Result', 'Device', 'Call', 'Code'], rows)}
-</main>
-${PAGE_FOOTER}
-</body>
-</html>
-`;
-  return `${PAGE_START}${page.text}`;
+${table(['Kind of key', 'Mechanism', 'Result', 'Device', 'Call', 'Code'], rows)}`;
+  return pageToSend(title, main);
 }

@@ -8,74 +8,33 @@ import { isEscrow, stageOf } from '../../plan-model/model.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
-import type { RunObserver, RunResult } from '../../workflows/engine.ts';
+import type { RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import { type ProgressDisplay, phaseWords } from '../terminal/progress-display.ts';
+import { phaseWords } from '../terminal/progress-display.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { failureJson, failureText } from './failure-view.ts';
 import { labelOfItem } from './item-table.ts';
 
-export interface RunView {
-  readonly observer: RunObserver;
-  /** Prints a line for the operator above the progress line. */
-  say(text: string): void;
-  finished(result: RunResult, more?: FinishedRun): Promise<void>;
-}
-
 export interface FinishedRun {
+  readonly json: boolean;
   /** The name of the run in suggested commands. Default: its id. */
   readonly name?: string;
   /** True if the command goes on after the run, so that it suggests nothing. */
   readonly isStage?: boolean;
 }
 
-export function runView(screen: Screen, display: ProgressDisplay, isJson: boolean): RunView {
-  return isJson ? new RunJson(screen) : new RunHuman(screen, display);
-}
-
-export class RunJson implements RunView {
-  readonly #screen: Screen;
-  readonly observer: RunObserver = { progress() {}, notice() {} };
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
+export async function showFinishedRun(screen: Screen, result: RunResult, options: FinishedRun): Promise<void> {
+  const { json, name = result.run, isStage = false } = options;
+  if (json) {
+    if (result.error !== null) await screen.note(failureJson(result.error));
+    return await screen.json(summaryJson(result));
   }
-
-  say(): void {}
-
-  async finished(result: RunResult): Promise<void> {
-    if (result.error !== null) await this.#screen.note(failureJson(result.error));
-    await this.#screen.json(summaryJson(result));
-  }
-}
-
-export class RunHuman implements RunView {
-  readonly #screen: Screen;
-  readonly #display: ProgressDisplay;
-  readonly observer: RunObserver;
-
-  constructor(screen: Screen, display: ProgressDisplay) {
-    this.#screen = screen;
-    this.#display = display;
-    this.observer = {
-      progress: (progress) => display.show(progress),
-      notice: (text) => display.say(escapeControls(text)),
-    };
-  }
-
-  say(text: string): void {
-    this.#display.say(text);
-  }
-
-  async finished(result: RunResult, { name = result.run, isStage = false }: FinishedRun = {}): Promise<void> {
-    this.#display.stop();
-    // After Ctrl-C the operator needs no error message. The lines below say how to resume.
-    if (result.error !== null && result.error.code !== 'interrupted')
-      await this.#screen.note(failureText(result.error, this.#screen.noteStyles));
-    await this.#screen.result(resultText(result, this.#screen).join('\n'));
-    for (const command of isStage ? [] : nextCommands(result, name)) await this.#screen.next(command);
-  }
+  // After Ctrl-C the operator needs no error message. The lines below say how to resume.
+  if (result.error !== null && result.error.code !== 'interrupted')
+    await screen.note(failureText(result.error, screen.noteStyles));
+  await screen.result(resultText(result, screen).join('\n'));
+  for (const command of isStage ? [] : nextCommands(result, name)) await screen.next(command);
 }
 
 export function resultText(result: RunResult, { styles }: Screen): string[] {

@@ -4,10 +4,10 @@ import { count, quantity, timeInColumn } from '../../encoding/quantities.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, type RunRecord } from '../../standing/run-record.ts';
-import { resultLines, type Screen } from '../terminal/screen.ts';
+import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { type Cell, tableLines } from '../terminal/table.ts';
-import { paintedCell } from './item-table.ts';
+import type { Cell } from '../terminal/table.ts';
+import { paintedCell, showTable } from './item-table.ts';
 
 export interface ListedRun {
   readonly run: string;
@@ -17,7 +17,7 @@ export interface ListedRun {
 }
 
 export const showRuns = (screen: Screen, runs: readonly ListedRun[], isJson: boolean): Promise<void> =>
-  isJson ? showJson(screen, runs) : showTable(screen, runs);
+  isJson ? showJson(screen, runs) : showText(screen, runs);
 
 async function showJson(screen: Screen, runs: readonly ListedRun[]): Promise<void> {
   const listed = runs.map(({ run, record, error }) =>
@@ -36,7 +36,7 @@ async function showJson(screen: Screen, runs: readonly ListedRun[]): Promise<voi
 /** All columns fit on terminals with at least this width in cells. */
 const WIDE = 110;
 
-async function showTable(screen: Screen, runs: readonly ListedRun[]): Promise<void> {
+async function showText(screen: Screen, runs: readonly ListedRun[]): Promise<void> {
   if (runs.length === 0) return await screen.result('No runs yet. Start one with: keyferry run PLAYBOOK');
   const { styles, width } = screen;
   const right = { align: 'right' } as const;
@@ -53,7 +53,7 @@ async function showTable(screen: Screen, runs: readonly ListedRun[]): Promise<vo
   // The id of a run begins with its start time, so a narrow terminal does not need the column with the start time.
   const isShown = (_: unknown, column: number): boolean => column !== 1 || width === null || width >= WIDE;
   const rows = runs.map((run) => row(run, styles).filter(isShown));
-  await resultLines(screen, tableLines(rows, { columns: columns.filter(isShown), styles, width }));
+  await showTable(screen, columns.filter(isShown), rows);
 }
 
 /** `needed`: how many other finished runs stay because they know where keys are. */

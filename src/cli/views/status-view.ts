@@ -8,8 +8,8 @@ import type { StoredItem } from '../../journal/journal.ts';
 import { keyKind } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
 import { readReason } from '../../plan-model/causes.ts';
-import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
-import { itemJson, progressJson, statusJson } from '../../report/json.ts';
+import { nounOf, outcomeWord, workOf } from '../../plan-model/work.ts';
+import { itemJson, statusJson } from '../../report/json.ts';
 import type { Overview } from '../../standing/overview.ts';
 import {
   isForWorkers,
@@ -20,58 +20,29 @@ import {
   retryable,
   verificationsOf,
 } from '../../standing/run-record.ts';
-import type { Progress } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
-import type { ProgressDisplay } from '../terminal/progress-display.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { type Cell, tableLines } from '../terminal/table.ts';
+import type { Cell } from '../terminal/table.ts';
 import { approvalLine } from './approval-view.ts';
-import { LABEL, labelOfItem, paintedCell, REASON_COLUMN } from './item-table.ts';
+import { LABEL, labelOfItem, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
 import { countsText, leftoverLines, reportCommand } from './run-view.ts';
 
 export interface SummaryOptions {
-  /** True if all items were shown already. Otherwise the summary shows the first failures. */
+  /** True to list all items. Otherwise the summary shows the first failures. */
   readonly hasItems: boolean;
   /** The name of the run in suggested commands. */
   readonly name: string;
-  /** The state of all keys after all runs, or null if it is not shown. */
-  readonly whole: Overview | null;
+  /** The state of all keys after all runs. */
+  readonly whole: Overview;
 }
 
-export interface StatusView {
-  /** `word`: what people see in place of `migrated`. */
-  items(items: AsyncIterable<StoredItem>, word?: string | null): Promise<void>;
-  summary(record: RunRecord, options: SummaryOptions): Promise<void>;
-  /** Called by `status --watch` after each change. */
-  changed(record: RunRecord, display: ProgressDisplay): Promise<void>;
-}
-
-export function statusView(screen: Screen, isJson: boolean): StatusView {
-  return isJson ? new StatusJson(screen) : new StatusHuman(screen);
-}
-
-export class StatusJson implements StatusView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
+export async function showStatusJson(screen: Screen, record: RunRecord, hasItems: boolean): Promise<void> {
+  async function* lines(): AsyncIterable<string> {
+    for await (const stored of record.items()) yield JSON.stringify(itemJson(stored));
   }
-
-  async items(items: AsyncIterable<StoredItem>): Promise<void> {
-    async function* lines(): AsyncIterable<string> {
-      for await (const stored of items) yield JSON.stringify(itemJson(stored));
-    }
-    await resultLines(this.#screen, lines());
-  }
-
-  async summary(record: RunRecord): Promise<void> {
-    await this.#screen.json(statusJson(record));
-  }
-
-  async changed(record: RunRecord): Promise<void> {
-    await this.#screen.json(progressJson(record));
-  }
+  if (hasItems) await resultLines(screen, lines());
+  await screen.json(statusJson(record));
 }
 
 /** Number of failures shown without `--items`. */
@@ -79,54 +50,50 @@ const SHOWN = 20;
 
 const COLUMNS = [LABEL, { title: 'TYPE' }, { title: 'STATE' }, { title: 'COMPARED BY' }, REASON_COLUMN];
 
-export class StatusHuman implements StatusView {
-  readonly #screen: Screen;
-
-  constructor(screen: Screen) {
-    this.#screen = screen;
+/** `word`: what people see in place of `migrated`. */
+async function showItems(
+  screen: Screen,
+  items: AsyncIterable<StoredItem> | Iterable<StoredItem>,
+  word: string | null,
+): Promise<void> {
+  const { styles } = screen;
+  async function* rows(): AsyncIterable<readonly Cell[]> {
+    for await (const stored of items) yield row(stored, styles, word);
   }
+  await showTable(screen, COLUMNS, rows());
+}
 
-  async items(items: AsyncIterable<StoredItem> | Iterable<StoredItem>, word: string | null = null): Promise<void> {
-    const { styles, width } = this.#screen;
-    async function* rows(): AsyncIterable<readonly Cell[]> {
-      for await (const stored of items) yield row(stored, styles, word);
+export async function showStatus(
+  screen: Screen,
+  record: RunRecord,
+  { hasItems, name, whole }: SummaryOptions,
+): Promise<void> {
+  if (hasItems) await showItems(screen, record.items(), outcomeWord(record.plan));
+  const { styles } = screen;
+  const approvals = currentApprovals(record.approvals);
+  const lines = [
+    ...summaryText(record, styles, whole.concerns.length === 0),
+    ...approvals.map((approval) => `  ${approvalLine(approval, record.plan, styles)}`),
+  ];
+  await screen.result(lines.join('\n'));
+  const failed = record.counts.failed + record.counts.needsAttention;
+  const lost = failed + missedCount(record.plan, record.skippedBy);
+  if (!hasItems && lost > 0) {
+    const first: StoredItem[] = [];
+    for await (const stored of record.items(['failed', 'needs-attention'])) {
+      if (first.length === SHOWN) break;
+      first.push(stored);
     }
-    await resultLines(this.#screen, tableLines(rows(), { columns: COLUMNS, styles, width }));
+    first.push(...(await missedKeys(record.plan, record.items(['skipped']), SHOWN - first.length)));
+    await showItems(screen, first, null);
+    if (lost > SHOWN) await screen.result(styles.dim(`… and ${count(lost - SHOWN)} more; --items shows all`));
   }
-
-  async summary(record: RunRecord, { hasItems, name, whole }: SummaryOptions): Promise<void> {
-    const { styles } = this.#screen;
-    const approvals = currentApprovals(record.approvals);
-    const lines = [
-      ...summaryText(record, styles, whole?.concerns.length === 0),
-      ...approvals.map((approval) => `  ${approvalLine(approval, record.plan, styles)}`),
-    ];
-    await this.#screen.result(lines.join('\n'));
-    const failed = record.counts.failed + record.counts.needsAttention;
-    const lost = failed + missedCount(record.plan, record.skippedBy);
-    if (!hasItems && lost > 0) {
-      const first: StoredItem[] = [];
-      for await (const stored of record.items(['failed', 'needs-attention'])) {
-        if (first.length === SHOWN) break;
-        first.push(stored);
-      }
-      first.push(...(await missedKeys(record.plan, record.items(['skipped']), SHOWN - first.length)));
-      await this.items(first);
-      if (lost > SHOWN) await this.#screen.result(styles.dim(`… and ${count(lost - SHOWN)} more; --items shows all`));
-    }
-    if (isForWorkers(record))
-      await this.#screen.result('If a worker is running on another machine, it continues the run within a minute.');
-    const next = nextCommand(record, { approvals, run: name });
-    if (whole !== null) await this.#screen.result(wholeText(whole, styles));
-    if (next !== null) await this.#screen.next(next);
-    if (whole !== null && whole.concerns.length > 0) await this.#screen.next('overview');
-  }
-
-  async changed(record: RunRecord, display: ProgressDisplay): Promise<void> {
-    const { counts, plan } = record;
-    const state = record.state as Progress['state'];
-    display.show({ state, work: verbsOf(plan).now, counts, rate: null, etaSeconds: null });
-  }
+  if (isForWorkers(record))
+    await screen.result('If a worker is running on another machine, it continues the run within a minute.');
+  const next = nextCommand(record, { approvals, run: name });
+  await screen.result(wholeText(whole, styles));
+  if (next !== null) await screen.next(next);
+  if (whole.concerns.length > 0) await screen.next('overview');
 }
 
 /** Says how far the whole migration is, so that nobody takes the end of one run for the end of the work. */

@@ -4,14 +4,14 @@
  */
 import { canonicalJson } from '../../encoding/canonical-json.ts';
 import { count } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { locatorName } from '../../keys/key-record.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
 import { nounOf } from '../../plan-model/work.ts';
 import { runsIn } from '../../session/project/find-run.ts';
-import { readRun } from '../../session/project/read-run.ts';
-import { isOver, type RunRecord, readRunRecord } from '../../standing/run-record.ts';
+import { withRecord } from '../../session/project/read-run.ts';
+import { isOver, type RunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 
@@ -33,19 +33,15 @@ export async function showUnfinishedRuns(
 ): Promise<readonly RunRecord[]> {
   const records: RunRecord[] = [];
   for (const run of await runsIn(options.home)) {
-    await readRun(options.home, run, async (journal, isOwned) => {
-      const record = readRunRecord(journal, isOwned);
+    await withRecord(options.home, run, async (record) => {
       if (!isOver(record.state) && (await overlaps(record, plan))) records.push(record);
-    }).catch((error: unknown) => {
-      if (!(error instanceof KeyferryError)) throw error;
-    });
+    }).catch(operatorError);
   }
-  const notice = shell.notice;
   for (const record of records) {
     const what = plan.items.length === 0 ? 'steps' : `${nounOf(plan.head)}s`;
     const difference = isSameWork(record.plan, plan.head) ? '' : ', with another playbook, devices or inputs';
     const [verb, command] = record.isOwned ? ['Follow', 'status --watch'] : ['Continue', 'resume'];
-    await notice(
+    await shell.notice(
       `The unfinished run ${runInWords(record)} works on the same ${what}${difference}. ${verb} it with: keyferry ${command} ${record.run}`,
     );
   }

@@ -9,8 +9,7 @@ import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../..
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
-import { tableLines } from '../terminal/table.ts';
-import { LABEL, paintedCell, REASON_COLUMN } from './item-table.ts';
+import { LABEL, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
 
 type Noun = 'key' | 'file' | 'object';
 
@@ -163,7 +162,7 @@ function resultWord({ verification, error }: Pick<VerifiedItem, 'verification' |
 }
 
 async function showFailures(screen: Screen, first: readonly Failure[], total: number): Promise<void> {
-  const { styles, width } = screen;
+  const { styles } = screen;
   const rows = first.map(({ label, name, verification, error, run }) => [
     name ?? label,
     paintedCell(resultWord({ verification, error }), styles.red),
@@ -176,7 +175,7 @@ async function showFailures(screen: Screen, first: readonly Failure[], total: nu
     ...(first[0]?.run === undefined ? [] : [{ title: 'RUN' }]),
     REASON_COLUMN,
   ];
-  await resultLines(screen, tableLines(rows, { columns, styles, width }));
+  await showTable(screen, columns, rows);
   if (total > SHOWN) await screen.result(styles.dim(`… and ${count(total - SHOWN)} more; --json lists all`));
 }
 

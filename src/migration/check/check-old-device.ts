@@ -26,8 +26,7 @@ import {
 import { refuseTrustInput } from '../../playbook/migration-file.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { suggestion } from '../../schema/nearest.ts';
-import type { Caller, SessionOptions } from '../../session/caller.ts';
-import { withDevicePool } from '../../session/caller.ts';
+import { type Caller, type SessionOptions, withDevicePool } from '../../session/caller.ts';
 import { folderOpener } from '../../session/devices/folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../session/devices/open-devices.ts';
 import { withEscrows } from '../../session/devices/open-escrows.ts';

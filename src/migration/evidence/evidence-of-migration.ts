@@ -14,10 +14,10 @@ import type { KnownRuns } from '../../standing/known-runs.ts';
 import { overviewOf } from '../../standing/overview.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import { deviceVerdicts, editedSentence, isEditedSince, runsAfter } from '../../standing/verdicts.ts';
-import type { NewFile } from '../../storage/write-file.ts';
+import { inBlocks, type NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
 import { runningBuild } from './build.ts';
-import { inBlocks, type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
+import { type JournalProof, OVERVIEW, PROOF, RUNS, runFiles, type Subject } from './evidence.ts';
 
 /** Sentences for the screen, for VERIFY.txt and for the JSON record. */
 export interface MigrationState {

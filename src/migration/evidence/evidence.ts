@@ -10,7 +10,7 @@ import { htmlReport } from '../../report/html.ts';
 import { jsonReport } from '../../report/json.ts';
 import type { Overview } from '../../standing/overview.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
-import type { NewFile } from '../../storage/write-file.ts';
+import { inBlocks, type NewFile } from '../../storage/write-file.ts';
 import { BUILD_FILE, runningBuild } from './build.ts';
 
 /** The list of all files with their SHA-256, in the format of `sha256sum`. The operator signs this file. */
@@ -115,21 +115,6 @@ export const STATEMENT = /^(.*)approvals\/.*\.txt$/;
 /** Returns the folders that contain these files, at any depth. */
 export const foldersOf = (names: Iterable<string>): ReadonlySet<string> =>
   new Set([...names].flatMap((name) => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))));
-
-/** Lines are written in blocks of this many characters, because each write is a system call. */
-const BLOCK_CHARACTERS = 65_536;
-
-/** Joins lines to the parts of a file, so that the record of a large run is never in memory as a whole. */
-export async function* inBlocks(lines: Iterable<string> | AsyncIterable<string>): AsyncIterable<string> {
-  let text = '';
-  for await (const line of lines) {
-    text += `${line}\n`;
-    if (text.length < BLOCK_CHARACTERS) continue;
-    yield text;
-    text = '';
-  }
-  yield text;
-}
 
 /**
  * Returns three files for each approval: the signed statement (.txt), the signature (.sig) and the public key (.pem).

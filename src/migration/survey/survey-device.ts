@@ -2,8 +2,15 @@
 
 import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import type { AdapterSpec, OtherObject } from '../../device/adapter.ts';
-import { type BoundDevice, type DeviceSettings, type Finding, isKind, notYet } from '../../device/adapter.ts';
+import {
+  type AdapterSpec,
+  type BoundDevice,
+  type DeviceSettings,
+  type Finding,
+  isKind,
+  notYet,
+  type OtherObject,
+} from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { canReencryptFiles, canRetireKeys } from '../../device/migration-abilities.ts';
 import { quantity } from '../../encoding/quantities.ts';

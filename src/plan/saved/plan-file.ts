@@ -19,16 +19,13 @@ import {
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
 import type { Json } from '../../playbook/model.ts';
 import { openRegularFile, readNamedFile, textFrom } from '../../storage/read-file.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { inBlocks, writeWholeFile } from '../../storage/write-file.ts';
 
 const LINK_DIGITS = 16;
 const SUFFIX = /,"link":"([0-9a-f]{16})"\}$/;
 const SUFFIX_LENGTH = ',"link":""}'.length + LINK_DIGITS;
 
 const linkOf = (hash: ItemsHash): string => hash.value.slice(0, LINK_DIGITS);
-
-/** Lines are written in blocks of this many characters, because a write for each line would be slow. */
-const BLOCK_CHARACTERS = 65_536;
 
 const PROBE_BYTES = 65_536;
 
@@ -76,17 +73,6 @@ export function* planLines({ head, items }: Plan): Iterable<string> {
     hash.add(line);
     yield `${line.slice(0, -1)},"link":"${linkOf(hash)}"}`;
   }
-}
-
-function* inBlocks(lines: Iterable<string>): Iterable<string> {
-  let text = '';
-  for (const line of lines) {
-    text += `${line}\n`;
-    if (text.length < BLOCK_CHARACTERS) continue;
-    yield text;
-    text = '';
-  }
-  yield text;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
 import { logsUse } from '../../device/abilities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
 import { firstReadings, keysSince } from '../../ledger/first-reading.ts';
 import { Ledger, manifestsIn } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
@@ -8,11 +9,11 @@ import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../
 import { addRun } from '../../ledger/run-facts.ts';
 import type { TrustRecord } from '../../ledger/trust-record.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
-import { type RunRecord, readRunRecord } from '../../standing/run-record.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
 import { loadFileJob } from './file-job.ts';
 import { runsIn } from './find-run.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
-import { readRun } from './read-run.ts';
+import { withRecord } from './read-run.ts';
 
 /** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
 export async function forEachRun(
@@ -21,12 +22,7 @@ export async function forEachRun(
 ): Promise<ReadonlyMap<string, KeyferryError>> {
   const errors = new Map<string, KeyferryError>();
   for (const run of (await runsIn(home)).toReversed()) {
-    try {
-      await readRun(home, run, (journal, isOwned) => use(readRunRecord(journal, isOwned)));
-    } catch (error) {
-      if (!(error instanceof KeyferryError)) throw error;
-      errors.set(run, error);
-    }
+    await withRecord(home, run, use).catch((error: unknown) => errors.set(run, operatorError(error)));
   }
   return errors;
 }

@@ -59,8 +59,12 @@ export async function annotateRun<T>(
   }
 }
 
+/** The items of the record can be read as long as `use` is running. */
+export const withRecord = <T>(home: string, run: string, use: (record: RunRecord) => Promise<T>): Promise<T> =>
+  readRun(home, run, (journal, isOwned) => use(readRunRecord(journal, isOwned)));
+
 export const recordOf = (home: string, run: string): Promise<RunRecord> =>
-  readRun(home, run, async (journal, isOwned) => readRunRecord(journal, isOwned));
+  withRecord(home, run, async (record) => record);
 
 /** Without `--devices`, a command uses the devices file with which this computer worked on the run last. */
 export async function withDevicesOf(

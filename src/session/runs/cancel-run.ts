@@ -1,8 +1,7 @@
 /** Ends a run for good, or asks the process that owns it to do so. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { postToInbox } from '../../journal/inbox.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
-import { isOver } from '../../standing/run-record.ts';
+import { isOver, type RunRecord } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { operatorName } from '../../workflows/run/run-context.ts';

@@ -13,8 +13,7 @@ import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/
 import type { Pin } from '../../plan/saved/pin.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
-import type { Plan } from '../../plan-model/model.ts';
-import { type PlanHead, releaseItems } from '../../plan-model/model.ts';
+import { type Plan, type PlanHead, releaseItems } from '../../plan-model/model.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { newRunId } from '../../storage/run-id.ts';
@@ -22,8 +21,7 @@ import type { Caller, SessionOptions } from '../caller.ts';
 import { namedPlaybook, packageVersion } from '../package-files.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
-import type { BoundPlaybook } from './bound-playbook.ts';
-import { bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { ReadyRun } from './start-run.ts';
 
 export interface ListOptions {

@@ -4,7 +4,7 @@ import type { Screen } from '../../../../src/cli/terminal/screen.ts';
 import { createStyles } from '../../../../src/cli/terminal/styles.ts';
 import { showKeys } from '../../../../src/cli/views/keys-view.ts';
 import { printPlan } from '../../../../src/cli/views/plan-view.ts';
-import { runView } from '../../../../src/cli/views/run-view.ts';
+import { showFinishedRun } from '../../../../src/cli/views/run-view.ts';
 import { showVerified } from '../../../../src/cli/views/verify-view.ts';
 import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import type { KeyRecord } from '../../../../src/keys/key-record.ts';
@@ -326,7 +326,7 @@ describe('the result of a run', () => {
   };
   async function finished(overrides: Partial<RunResult>, isJson: boolean): Promise<{ out: string; err: string }> {
     const { screen, out, err } = aScreen();
-    await runView(screen, { show() {}, say() {}, stop() {} }, isJson).finished({ ...result, ...overrides });
+    await showFinishedRun(screen, { ...result, ...overrides }, { json: isJson });
     return { out: out(), err: err() };
   }
 
