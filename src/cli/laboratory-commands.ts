@@ -78,11 +78,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
         'keyferry rehearse rehearsal hsm-to-hsm --trials 20 -i prefix=payments-',
       ),
     )
-    .action(
-      execute(shell, async (command, dir: string | undefined, playbook: string | undefined) =>
-        (await import('./commands/rehearse.ts')).rehearse(shell, { dir, playbook }, optionsOf(command)),
-      ),
-    );
+    .action(loading(shell, async () => (await import('./commands/rehearse.ts')).rehearse));
   const [tool = '', otherTool = '', currentTool = ''] = Object.keys(CONSOLE_TOOLS);
   program
     .command('runbook')

@@ -5,16 +5,7 @@
  * generated from all three.
  */
 import { type Command, Option } from 'commander';
-import {
-  assignment,
-  type CommonOptions,
-  example,
-  listed,
-  optionsOf,
-  type Shell,
-  statement,
-  wholeNumber,
-} from './shell.ts';
+import { assignment, example, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
 
 /**
  * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
@@ -31,17 +22,19 @@ export const execute =
       trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
   };
 
-/** The usual action. The loaded function gets the shell, one value for each declared argument, and all options. */
-export const loading = <Given extends unknown[], Options extends CommonOptions>(
-  shell: Shell,
-  load: () => Promise<(shell: Shell, ...given: [...Given, Options]) => Promise<number>>,
-) => execute(shell, async (command, ...given: Given) => (await load())(shell, ...given, optionsOf<Options>(command)));
+/** Loads the function of a command, which gets the shell, one value for each declared argument, and all options. */
+type Load<Given extends unknown[], Options> = () => Promise<(...all: [Shell, ...Given, Options]) => Promise<number>>;
 
-/** For the commands of a migration: the processes of its devices start while `work` loads the command. */
-async function startingDevices(command: Command, work: () => Promise<number>): Promise<number> {
-  const { withStartAhead } = await import('../session/devices/start-ahead.ts');
-  return await withStartAhead(optionsOf<{ migration: string }>(command), work);
-}
+export const loading = <Given extends unknown[], Options>(shell: Shell, load: Load<Given, Options>) =>
+  execute(shell, async (command, ...given: Given) => (await load())(shell, ...given, optionsOf<Options>(command)));
+
+/** For the commands of a migration: the processes of its devices start while the command is loaded. */
+const startingDevices = <Given extends unknown[], Options>(shell: Shell, load: Load<Given, Options>) =>
+  execute(shell, async (command, ...given: Given) => {
+    const { withStartAhead } = await import('../session/devices/start-ahead.ts');
+    const options = optionsOf<Options & { migration: string }>(command);
+    return await withStartAhead(options, async () => (await load())(shell, ...given, options));
+  });
 
 const CONCURRENCY = [
   '--concurrency <N>',
@@ -164,13 +157,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
         'keyferry migrate friday.plan',
       ),
     )
-    .action(
-      execute(shell, (command, plan: string | undefined) =>
-        startingDevices(command, async () =>
-          (await import('./commands/migrate.ts')).migrate(shell, plan, optionsOf(command)),
-        ),
-      ),
-    );
+    .action(startingDevices(shell, async () => (await import('./commands/migrate.ts')).migrate));
   program
     .command('retire')
     .summary('switch off and finally destroy the old keys, step by step')
@@ -195,11 +182,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option('--items', 'list all keys of the step', false)
     .option(...ALL_NOTES)
     .addHelpText(...example('keyferry retire', 'keyferry retire --step 1 --yes'))
-    .action(
-      execute(shell, (command) =>
-        startingDevices(command, async () => (await import('./commands/retire.ts')).retire(shell, optionsOf(command))),
-      ),
-    );
+    .action(startingDevices(shell, async () => (await import('./commands/retire.ts')).retire));
 }
 
 export function addLookCommands(program: Command, shell: Shell): void {
@@ -521,13 +504,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
     .addHelpText(...example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
-    .action(
-      execute(shell, (command, old: string | undefined, others: readonly string[]) =>
-        startingDevices(command, async () =>
-          (await import('./commands/check.ts')).check(shell, { old, others }, optionsOf(command)),
-        ),
-      ),
-    );
+    .action(startingDevices(shell, async () => (await import('./commands/check.ts')).check));
   program
     .command('report')
     .summary('write the result of every key as a page, CSV or JSON')

@@ -1,20 +1,19 @@
 /** Answers the first questions of an auditor, at the top of the page of a whole migration. */
-import { count, quantity, time } from '../encoding/quantities.ts';
-import { namesAndMore } from '../encoding/wording.ts';
+import { quantity } from '../encoding/quantities.ts';
+import { compareNames, namesAndMore } from '../encoding/wording.ts';
 import { groundsInWords } from '../gate/grounds.ts';
 import { EXPOSED, FOR_PEOPLE } from '../plan-model/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../standing/exposures.ts';
 import { overridesOf, type RunRecord } from '../standing/run-record.ts';
 import { followedPlans, isAboutWholePlan } from '../standing/signed-plans.ts';
-import { type DeviceVerdict, editedSentence } from '../standing/verdicts.ts';
+import { type DeviceVerdict, editedSentence, foundSentence } from '../standing/verdicts.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { bullets, facts } from './page.ts';
 
 /** A line names at most this many keys or runs. */
 const NAMED = 12;
 
-const collator = new Intl.Collator('en', { numeric: true });
-const named = (names: readonly string[]): string => namesAndMore(names.toSorted(collator.compare), NAMED);
+const named = (names: readonly string[]): string => namesAndMore(names.toSorted(compareNames), NAMED);
 
 function headingOf({ device, state }: DeviceVerdict): string {
   switch (state) {
@@ -35,9 +34,8 @@ function headingOf({ device, state }: DeviceVerdict): string {
 
 function checkSentences({ device, check, laterRuns, isEdited, destructions = [] }: DeviceVerdict): readonly string[] {
   if (check === null) return [];
-  const { at, open, total, simulated } = check;
-  const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
-  const sentences = [`The check of ${time(at)} found ${found} for which ${device} was needed.`];
+  const { open, simulated } = check;
+  const sentences = [foundSentence(check, device)];
   if (open === 0) sentences.push(...groundsInWords(check.grounds));
   if (laterRuns.length > 0)
     sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);

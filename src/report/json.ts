@@ -1,17 +1,11 @@
 /** Makes the JSON documents about a run. Long reports are streamed. */
 
 import { currentApprovals } from '../approvals/state.ts';
-import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
+import type { StoredItem } from '../journal/journal.ts';
 import { missedCount } from '../plan/selection/missed-keys.ts';
 import { listingJson } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
-import {
-  type RecordedObject,
-  type RunRecord,
-  targetOf,
-  verificationsOf,
-  type WorkSession,
-} from '../standing/run-record.ts';
+import { type RunRecord, targetOf, verificationsOf, type WorkSession } from '../standing/run-record.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
 import { targetUri } from './target-uri.ts';
@@ -40,13 +34,8 @@ export function itemJson(stored: StoredItem, plan?: PlanHead): ReportedItem {
 }
 
 /** The facts for `summaryJson`. */
-export interface RunSummary {
-  readonly run: string;
-  readonly state: string;
-  readonly counts: Counts;
-  readonly skippedBy: SkippedBy;
-  readonly seconds: number;
-  readonly leftovers: readonly RecordedObject[];
+export interface RunSummary
+  extends Pick<RunRecord, 'run' | 'state' | 'counts' | 'skippedBy' | 'seconds' | 'leftovers'> {
   readonly plan: Partial<Pick<PlanHead, 'document'>>;
 }
 

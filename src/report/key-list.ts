@@ -1,5 +1,6 @@
 /** Lists keys on the part of a page that is printed, and for which people sign. */
 import { count, keys } from '../encoding/quantities.ts';
+import { compareNames } from '../encoding/wording.ts';
 import { addTo } from '../lists-by-key.ts';
 import { html, type Markup } from './markup.ts';
 import { tableCells } from './page.ts';
@@ -26,8 +27,6 @@ export interface KeyListOptions {
   readonly noun?: string;
 }
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 /** Groups stay in the order of `listed`. The keys of a group are sorted by their labels. */
 export function keyList(
   columns: readonly string[],
@@ -44,7 +43,7 @@ export function keyList(
     const explanation = detail === '' ? '' : html` <div class="detail">${detail}</div>`;
     const rows = members
       .map(({ cells }) => cells)
-      .sort(([a = ''], [b = '']) => collator.compare(a, b))
+      .sort(([a = ''], [b = '']) => compareNames(a, b))
       .slice(0, room);
     room -= rows.length;
     if (rows.length === 0) return '';

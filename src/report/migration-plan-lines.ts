@@ -1,6 +1,7 @@
 /** Gives each object of the old device exactly one line, which says what all stages of a saved plan do with it. */
 
 import { count, quantity } from '../encoding/quantities.ts';
+import { compareNames } from '../encoding/wording.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -85,7 +86,6 @@ export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): st
 
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;
 const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocked' } as const;
-const collator = new Intl.Collator('en', { numeric: true });
 
 export const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
   newName: [newName?.label ?? [], newName?.id === undefined ? [] : `id ${newName.id}`].flat().join(', '),
@@ -134,7 +134,7 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
     }
     for (const line of (stage.oldKeys ?? []).flatMap((name) => lines.get(name) ?? [])) line.what += `, ${one}`;
   }
-  return [...lines.values()].sort((one, other) => collator.compare(one.label, other.label));
+  return [...lines.values()].sort((one, other) => compareNames(one.label, other.label));
 }
 
 function whyOf(item: PlanItem, stage: SavedStage, from: string): string {

@@ -2,8 +2,8 @@
 
 import { locatorDigest, locatorName, shownName } from '../keys/key-record.ts';
 import { readReason } from '../plan-model/causes.ts';
-import { type Overview, PLACES, placeWords } from '../standing/overview.ts';
-import { outcomeOf, type Place, type PlacedKey } from '../standing/places.ts';
+import { type Overview, placeWords } from '../standing/overview.ts';
+import { outcomeOf, PLACES, type Place, type PlacedKey } from '../standing/places.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 

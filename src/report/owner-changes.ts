@@ -1,5 +1,6 @@
 /** The part of the page of a migration that tells the owner of each application what to change. */
 import { count, keys } from '../encoding/quantities.ts';
+import { compareNames } from '../encoding/wording.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { isEscrow } from '../plan-model/model.ts';
@@ -18,7 +19,6 @@ export const SHOWN_CHANGES = 200;
 
 const SAME_KEY_WORDS: Readonly<Record<SameKey, string>> = { no: 'no, a new key', unproven: 'not proven', yes: 'yes' };
 const MAPPING = html`<code>keyferry report --all --format mapping</code>`;
-const collator = new Intl.Collator('en', { numeric: true });
 
 interface Change {
   readonly item: LatestItem;
@@ -57,7 +57,7 @@ function changesIn(items: readonly LatestItem[], { places }: Overview): readonly
 }
 
 /** Keys without an owner come last. */
-const byOwner = (a: string, b: string): number => Number(a === '') - Number(b === '') || collator.compare(a, b);
+const byOwner = (a: string, b: string): number => Number(a === '') - Number(b === '') || compareNames(a, b);
 
 /** Shares the rows among the owners, so that one owner with many keys does not push the others off the page. */
 function rowsPerOwner(sizes: readonly number[]): number {
@@ -87,7 +87,7 @@ function ownerRows(owner: string, changes: readonly Change[], limit: number, fil
   const sorted = changes.toSorted(
     (a, b) =>
       Number(b.isReplaced) - Number(a.isReplaced) ||
-      collator.compare(labelOf(a.item.stored.item), labelOf(b.item.stored.item)),
+      compareNames(labelOf(a.item.stored.item), labelOf(b.item.stored.item)),
   );
   const rows = sorted.slice(0, limit).map(({ item }) => changeRow(item, files));
   const hidden = changes.length - rows.length;

@@ -3,7 +3,7 @@
  * what would happen to every key.
  */
 
-import { count, keys } from '../encoding/quantities.ts';
+import { count, keys, time } from '../encoding/quantities.ts';
 import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/forecast/differences.ts';
@@ -112,7 +112,7 @@ export function stepsOf(head: PlanHead): Markup {
     [`After each ${nounOf({ each })}`, afterEach],
     ['At the end', last],
   ];
-  return facts(blocks.filter(([, steps]) => steps.length > 0).map(([name, steps]) => [name, steps.map(describe)]));
+  return facts(blocks.map(([name, steps]) => [name, steps.map(describe)]));
 }
 
 export async function* planPage(plan: Plan): AsyncIterable<string> {
@@ -160,7 +160,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       : `, and ${keys(summary.block, nounOf(head))} ${summary.block === 1 ? 'is' : 'are'} blocked`;
   yield* pageLines({
     title: `Plan: ${head.title}`,
-    subtitle: `Plan · ${head.title} · ${head.createdAt.slice(0, 19).replace('T', ' ')} UTC`,
+    subtitle: `Plan · ${head.title} · ${time(Date.parse(head.createdAt))}`,
     sentence:
       summary.total === 0
         ? `There are ${nothingToDo(head)}.`

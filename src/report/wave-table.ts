@@ -1,6 +1,6 @@
 /** Sums up the objects of a page for each wave of the list of keys. */
 import { count } from '../encoding/quantities.ts';
-import { capitalised, namesAndMore } from '../encoding/wording.ts';
+import { capitalised, compareNames, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import type { Markup } from './markup.ts';
 import { table } from './page.ts';
@@ -14,7 +14,6 @@ export interface WaveMember {
 }
 
 const NAMED_OWNERS = 5;
-const collator = new Intl.Collator('en', { numeric: true });
 
 /**
  * Returns null if no object has a wave. `order` has the waves that come first, and `results` the order of the columns.
@@ -44,5 +43,5 @@ export function waveTable(
 
 function ownersOf(group: readonly WaveMember[]): string {
   const owners = new Set(group.map(({ owner }) => owner).filter((owner) => owner !== ''));
-  return owners.size === 0 ? '' : namesAndMore([...owners].sort(collator.compare), NAMED_OWNERS);
+  return owners.size === 0 ? '' : namesAndMore([...owners].sort(compareNames), NAMED_OWNERS);
 }

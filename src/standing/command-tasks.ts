@@ -5,14 +5,9 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from './object-needs.ts';
 import type { OpenObject } from './open-objects.ts';
-import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
+import { openWorkOf, tasksFor } from './open-work.ts';
 import { newTask, TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
 import { taskAbout } from './working-keys.ts';
-
-function tasksFor(kind: TaskKind, all: readonly TaskObject[], fields: Partial<Task> = {}): readonly Task[] {
-  const objects = all.slice(0, NAMED_OBJECTS).map(({ name, label, hasArrived }) => ({ name, label, hasArrived }));
-  return all.length === 0 ? [] : [newTask(kind, { count: all.length, objects, ...fields })];
-}
 
 export const signaturesTask = (...remarks: readonly string[]): Task => newTask('signatures', { remarks });
 

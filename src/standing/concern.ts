@@ -1,9 +1,7 @@
 /** A concern is one entry under "What needs attention". */
 
-import { keys } from '../encoding/quantities.ts';
 import { shownName } from '../keys/key-record.ts';
 import type { PlacedKey } from './places.ts';
-import type { Group } from './suggested-commands.ts';
 import type { TaskKind } from './tasks.ts';
 
 /**
@@ -34,16 +32,3 @@ export const labelsOf = (placed: readonly PlacedKey[]): readonly string[] =>
 /** Returns the first word for one key, and the second for several. */
 export const form = (all: { readonly length: number }, one: string, several: string): string =>
   all.length === 1 ? one : several;
-
-/** `rest` follows "3 keys of classic". */
-export const about = (
-  { route, keys: all }: Group,
-  rest: string,
-  command: string | null,
-  turn: Concern['turn'],
-): Concern => ({
-  text: `${keys(all.length)} of ${route.source.name} ${rest}`,
-  keys: labelsOf(all),
-  command,
-  turn,
-});

@@ -13,7 +13,7 @@ import { type Ledger, manifestsIn, type ReadDevice } from '../ledger/ledger.ts';
 import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { migrationOf } from '../plan-model/model.ts';
-import { about, type Concern, form, labelsOf } from './concern.ts';
+import { type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { taskAfterPlaybooks } from './open-objects.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
@@ -32,7 +32,7 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
   const failedFiles = [...ledger.files.states].filter(({ state }) => state === 'failed');
   const withoutCopy = at('retired').filter(({ arrival }) => arrival === null);
   return [
-    ...runs.unreadable.map((text) => ({ text, keys: [], command: null, turn: 'never' as const })),
+    ...runs.unreadable.map((text) => notice(text)),
     ...unknownNeeds(places, ledger),
     ...runs.records.filter(({ isOver }) => !isOver).map((record) => unfinishedRun(record, standing?.migration.name)),
     ...failures(runs, failed.map(failedKey), 'key'),
@@ -59,7 +59,7 @@ function migrationTasks({ tasks, migration }: Standing): readonly Concern[] {
     .filter(({ kind }) => !ROUTINE.includes(kind))
     .map((task) => {
       const labels = task.objects.map(({ label }) => label).sort();
-      return { text: wordsOf(task, migration), keys: labels, command: null, turn: 'never', task: task.kind };
+      return { ...notice(wordsOf(task, migration), labels), task: task.kind };
     });
 }
 
@@ -82,29 +82,21 @@ function playbookTasks(known: KnownRuns, places: Places, migrated: string | unde
 function playbookTask(kind: TaskKind, { route, keys: all }: Group, remedy?: PlaybookRemedy): Concern {
   const { source: from, target: to = { name: 'the target' } } = route;
   const sentences = [needInWords(newTask(kind, { count: all.length }), { from, to })];
-  if (remedy !== undefined) sentences.push(remedy.way);
+  const { way, command = null, turn = 'never' } = remedy ?? {};
+  if (way !== undefined) sentences.push(way);
   if (kind === 'data' || kind === 'certificates') sentences.push(`Keep ${from.name} until then.`);
   const entry = all.find((key) => key.entry.objection !== undefined)?.entry;
   if (kind === 'decision' && entry?.objection !== undefined)
     sentences.push(
       `The check of ${time(entry.objection.at)} says about ${shownName(entry)}: ${entry.objection.reason}.`,
     );
-  return {
-    text: sentences.join(' '),
-    keys: labelsOf(all),
-    command: remedy?.command ?? null,
-    turn: remedy?.turn ?? 'never',
-  };
+  return { text: sentences.join(' '), keys: labelsOf(all), command, turn };
 }
 
 function unnamedKeys({ device: { device, by }, count }: Places['unnamed'][number], migrated?: string): Concern {
   const command = device.serial === migrated ? null : surveyOf(routeOf(by, device.serial));
-  return {
-    text: `No run has processed ${keys(count, 'other key')} on ${device.name}.`,
-    keys: [],
-    command,
-    turn: 'last',
-  };
+  const text = `No run has processed ${keys(count, 'other key')} on ${device.name}.`;
+  return { text, keys: [], command, turn: 'last' };
 }
 
 /** These adapters list objects that the playbook copy-objects cannot read. */
@@ -121,18 +113,22 @@ function otherObjects({ device, by, listed }: ReadDevice, { objects }: Places): 
     `No key takes along ${kinds.join(' and ')} on ${device.name}. ` +
     `Copy ${form(all, 'it', 'them')} ${canCopy ? 'with the playbook copy-objects' : 'with another tool'}, ` +
     'or say with --leave who has decided against that.';
-  return [{ text, keys: all.map(({ name }) => name).sort(), command: checkOf(device, by.devices), turn: 'never' }];
+  return [notice(text, all.map(({ name }) => name).sort(), checkOf(device, by.devices))];
 }
+
+/** Returns a concern whose command never becomes the next one. */
+function notice(text: string, labels: readonly string[] = [], command: string | null = null): Concern {
+  return { text, keys: labels, command, turn: 'never' };
+}
+
+/** `rest` follows "3 keys of classic". */
+const about = ({ route, keys: all }: Group, rest: string, command?: string): Concern =>
+  notice(`${keys(all.length)} of ${route.source.name} ${rest}`, labelsOf(all), command);
 
 function onlyCopyIsOff(group: Group): Concern {
   const [is, it] = [form(group.keys, 'is', 'are'), form(group.keys, 'it', 'them')];
   const isOff = group.keys.every(({ entry }) => outOfService(entry) !== undefined);
-  return about(
-    group,
-    `${is} ${isOff ? 'switched off' : 'being retired'}, and no other device has ${it}.`,
-    null,
-    'never',
-  );
+  return about(group, `${is} ${isOff ? 'switched off' : 'being retired'}, and no other device has ${it}.`);
 }
 
 /** People get this long to import the material again. */
@@ -146,18 +142,14 @@ function expiringCopies({ keys: placed }: Places, ledger: Ledger): readonly Conc
     const first = all.reduce((earliest, key) => Math.min(earliest, endOf(key)), Number.POSITIVE_INFINITY);
     const fate = first <= now ? `has expired on ${dayOf(first)}, and no longer works` : `expires on ${dayOf(first)}`;
     const which = form(all, 'the copy of 1 key', `the first of the copies of ${keys(all.length)}`);
-    return {
-      text: `According to the last check, ${which} on ${route.target?.name} ${fate}. Import the material again with the playbook kms-reimport, and repeat the check.`,
-      keys: labelsOf(all),
-      command: null,
-      turn: 'never',
-    };
+    const text = `According to the last check, ${which} on ${route.target?.name} ${fate}. Import the material again with the playbook kms-reimport, and repeat the check.`;
+    return notice(text, labelsOf(all));
   });
 }
 
 /** A device may have objects that it does not list, or that the login cannot see. */
 function unseenObjects({ device, by, listed }: ReadDevice, { objects }: Places): readonly Concern[] {
-  const concern = (text: string): Concern => ({ text, keys: [], command: checkOf(device, by.devices), turn: 'never' });
+  const concern = (text: string): Concern => notice(text, [], checkOf(device, by.devices));
   if (listed?.isComplete === false)
     return [
       concern(`${device.name} has not listed its certificates and data objects, so keyferry has seen only its keys.`),
@@ -245,14 +237,9 @@ function packedKeys(group: Group): Concern {
   const { route, keys: all } = group;
   const [is, have] = [form(all, 'is', 'are'), form(all, 'it has', 'they have')];
   if (route.target?.adapter !== PARCEL)
-    return about(
-      group,
-      `${is} packed into files, and keyferry cannot see whether ${have} arrived anywhere.`,
-      null,
-      'never',
-    );
+    return about(group, `${is} packed into files, and keyferry cannot see whether ${have} arrived anywhere.`);
   const rest = `${is} packed for a handover, and no receipt says that ${have} arrived. When the folder has come back, read its receipts.`;
-  return about(group, rest, `run handover-5-accept${devicesOf(route, 'parcel')}`, 'never');
+  return about(group, rest, `run handover-5-accept${devicesOf(route, 'parcel')}`);
 }
 
 /** A migration or a manifest that cannot be read may need any key that still exists. */
@@ -262,6 +249,6 @@ function unknownNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concer
   return [...migrations].flatMap((migration) => {
     const [mistake] = manifestsIn(migration).flatMap(({ problem }) => problem ?? []);
     const reason = migration.problem ?? (mistake && `the manifest has a mistake (${mistake}); correct it`);
-    return reason ? { text: `Keep every old key: ${reason}.`, keys: [], command: null, turn: 'never' as const } : [];
+    return reason ? notice(`Keep every old key: ${reason}.`) : [];
   });
 }

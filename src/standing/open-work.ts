@@ -49,6 +49,16 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
 }
 
+/** Returns no task if there are no objects. */
+export function tasksFor(kind: TaskKind, all: readonly TaskObject[], fields: Partial<Task> = {}): readonly Task[] {
+  const objects = all.slice(0, NAMED_OBJECTS).map(({ name, label, hasArrived }) => ({ name, label, hasArrived }));
+  return all.length === 0 ? [] : [newTask(kind, { count: all.length, objects, ...fields })];
+}
+
+/** A check, a survey and the ledger have different orders, and all screens should name the same objects. */
+export const byLabel = (one: TaskObject, other: TaskObject): number =>
+  Number(one.label > other.label) - Number(one.label < other.label);
+
 const DECISION: Need = { kind: 'decision', isDue: true };
 
 const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
@@ -94,10 +104,8 @@ class Tally {
     };
   }
 
-  /** A check, a survey and the ledger have different orders, and all screens should name the same objects. */
   #keepFirst(): void {
-    this.#objects.sort((one, other) => Number(one.label > other.label) - Number(one.label < other.label));
-    this.#objects.splice(this.#limit);
+    this.#objects.sort(byLabel).splice(this.#limit);
   }
 
   taskOf(kind: TaskKind): Task {

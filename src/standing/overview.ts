@@ -12,31 +12,12 @@ import type { KnownRuns } from './known-runs.ts';
 import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
 import { nextOfPlaybooks } from './next-command.ts';
 import { isChosen } from './open-objects.ts';
-import { type Place, type PlacedKey, type Places, placesIn } from './places.ts';
+import { PLACES, type Place, type PlacedKey, type Places, placesIn } from './places.ts';
 import { endOfWaitingTime, stepsInForce } from './retirement.ts';
 import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
-import { editedSentence, isEditedSince } from './verdicts.ts';
-
-/** The words for people and the colour of the bar, for each place. */
-export const PLACES: Readonly<Record<Place, { readonly name: string; readonly style: string }>> = {
-  moved: { name: 'moved', style: 'moved' },
-  otherFormat: { name: 'moved, old key may be needed', style: 'to-do' },
-  openData: { name: 'replaced, old key may be needed', style: 'to-do' },
-  uncertified: { name: 'replaced, certificate missing', style: 'to-do' },
-  openTrust: { name: 'replaced, old key may be trusted', style: 'to-do' },
-  replaced: { name: 'replaced', style: 'replaced' },
-  retired: { name: 'switched off', style: 'already-there' },
-  destroyed: { name: 'destroyed', style: 'rolled-back' },
-  packed: { name: 'packed, arrival not confirmed', style: 'left-out' },
-  backedUp: { name: 'backed up', style: 'left-out' },
-  leftBehind: { name: 'left behind by a decision', style: 'already-there' },
-  cannotLeave: { name: 'non-exportable', style: 'cannot-leave' },
-  leftOut: { name: 'left out', style: 'left-out' },
-  toDo: { name: 'only on the old device', style: 'to-do' },
-  needsAttention: { name: 'failed or missing', style: 'failed' },
-};
+import { editedSentence, foundSentence, isEditedSince } from './verdicts.ts';
 
 /** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
@@ -117,15 +98,10 @@ export function overviewOf(runs: KnownRuns): Overview {
 }
 
 function keySentences(
-  {
-    places,
-    total,
-    counts,
-    waitingTimeEnds,
-    standing,
-  }: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
+  facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
   days: number | undefined,
 ): readonly string[] {
+  const { places, total, counts, waitingTimeEnds, standing } = facts;
   if (total === 0) return [];
   const good = places.keys.filter(({ place }) => place !== 'needsAttention');
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
@@ -197,13 +173,8 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
       const command = checkOf(device, (check?.by ?? by).devices);
       const only = `Only a check says whether ${device.name} can go${command === null ? '.' : `: keyferry ${command}`}`;
       if (check === undefined) return [only];
-      const open = `${count(check.open)} of ${keys(check.total, 'object')}`;
-      return [
-        `The check of ${time(check.at)} found ${check.open === 0 ? 'no object' : open} for which ${device.name} was needed.`,
-        ...(isEditedSince(check, ledger) ? [editedSentence(device.name)] : []),
-        ...check.notes,
-        only,
-      ];
+      const edited = isEditedSince(check, ledger) ? [editedSentence(device.name)] : [];
+      return [foundSentence(check, device.name), ...edited, ...check.notes, only];
     });
   return ledger.knownAt === 0
     ? checks

@@ -10,22 +10,26 @@ import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';
 import { stepsInForce } from './retirement.ts';
 
-export type Place =
-  | 'moved'
-  | 'otherFormat'
-  | 'openData'
-  | 'uncertified'
-  | 'openTrust'
-  | 'replaced'
-  | 'retired'
-  | 'destroyed'
-  | 'packed'
-  | 'backedUp'
-  | 'leftBehind'
-  | 'cannotLeave'
-  | 'leftOut'
-  | 'toDo'
-  | 'needsAttention';
+/** `style` is for the bar on a page. On a terminal, `symbol` makes its parts differ without colours too. */
+export const PLACES = {
+  moved: { name: 'moved', style: 'moved', symbol: '█', colour: 'green' },
+  otherFormat: { name: 'moved, old key may be needed', style: 'to-do', symbol: '▒', colour: 'yellow' },
+  openData: { name: 'replaced, old key may be needed', style: 'to-do', symbol: '▒', colour: 'yellow' },
+  uncertified: { name: 'replaced, certificate missing', style: 'to-do', symbol: '▒', colour: 'yellow' },
+  openTrust: { name: 'replaced, old key may be trusted', style: 'to-do', symbol: '▒', colour: 'yellow' },
+  replaced: { name: 'replaced', style: 'replaced', symbol: '▓', colour: 'green' },
+  retired: { name: 'switched off', style: 'already-there', symbol: '■', colour: 'cyan' },
+  destroyed: { name: 'destroyed', style: 'rolled-back', symbol: '·', colour: 'dim' },
+  packed: { name: 'packed, arrival not confirmed', style: 'left-out', symbol: '○', colour: 'cyan' },
+  backedUp: { name: 'backed up', style: 'left-out', symbol: '○', colour: 'green' },
+  leftBehind: { name: 'left behind by a decision', style: 'already-there', symbol: '·', colour: 'cyan' },
+  cannotLeave: { name: 'non-exportable', style: 'cannot-leave', symbol: '▒', colour: 'red' },
+  leftOut: { name: 'left out', style: 'left-out', symbol: '░', colour: 'yellow' },
+  toDo: { name: 'only on the old device', style: 'to-do', symbol: '░', colour: 'dim' },
+  needsAttention: { name: 'failed or missing', style: 'failed', symbol: 'x', colour: 'red' },
+} as const;
+
+export type Place = keyof typeof PLACES;
 
 export interface PlacedKey {
   readonly entry: KeyEntry;

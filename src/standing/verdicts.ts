@@ -1,4 +1,6 @@
 /** Says for each old device what its last recorded check has found, and whether that result still counts. */
+
+import { count, quantity, time } from '../encoding/quantities.ts';
 import type { CheckSummary, Ledger } from '../ledger/ledger.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { lastWorkOf, type RunRecord } from './run-record.ts';
@@ -22,6 +24,11 @@ export interface DeviceVerdict {
 
 export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
   edition !== undefined && edition !== ledger.editionOf(device.serial);
+
+export function foundSentence({ at, open, total }: CheckSummary, device: string): string {
+  const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
+  return `The check of ${time(at)} found ${found} for which ${device} was needed.`;
+}
 
 export const editedSentence = (device: string): string =>
   `The check of ${device} is outdated, because the migration or one of its lists has changed since.`;

@@ -4,9 +4,9 @@ import { shownName } from '../keys/key-record.ts';
 import type { KeyEntry, KeyView } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { FollowedMigration } from './followed-migration.ts';
-import { NAMED_OBJECTS } from './open-work.ts';
+import { byLabel, tasksFor } from './open-work.ts';
 import type { RetirementStep } from './retirement.ts';
-import { newTask, type Task, type TaskKind } from './tasks.ts';
+import type { Task, TaskKind } from './tasks.ts';
 
 type NamedKey = Pick<KeyView, 'locator' | 'versionOf' | 'versions' | 'certificateLabel'>;
 
@@ -30,10 +30,8 @@ export const isLeftAlone = (entry: KeyEntry, migration: FollowedMigration): bool
 
 /** Returns no task if there are no keys. */
 export function taskAbout(kind: TaskKind, keys: readonly NamedKey[], fields: Partial<Task> = {}): readonly Task[] {
-  if (keys.length === 0) return [];
   const all = keys.map((key) => ({ name: namedKey(key), label: shownName(key), hasArrived: true }));
-  const objects = all.sort((one, other) => Number(one.label > other.label) - Number(one.label < other.label));
-  return [newTask(kind, { count: keys.length, objects: objects.slice(0, NAMED_OBJECTS), ...fields })];
+  return tasksFor(kind, all.sort(byLabel), fields);
 }
 
 export const lastStatementTasks = (keys: readonly NamedKey[]): readonly Task[] => taskAbout('last-statement', keys);

@@ -27,7 +27,8 @@ export interface CheckOptions {
 
 export async function check(
   shell: Shell,
-  { old, others }: { readonly old: string | undefined; readonly others: readonly string[] },
+  old: string | undefined,
+  others: readonly string[],
   options: CommonOptions & CheckOptions,
 ): Promise<number> {
   if (old !== undefined && others.length === 0) throw new KeyferryError('usage', "Missing required argument 'NEW'");

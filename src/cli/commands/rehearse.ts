@@ -29,7 +29,8 @@ type RehearseCommandOptions = CommonOptions & RehearseOptions & Omit<TrialOption
 
 export async function rehearse(
   shell: Shell,
-  { dir: folder, playbook }: { readonly dir: string | undefined; readonly playbook: string | undefined },
+  folder: string | undefined,
+  playbook: string | undefined,
   options: RehearseCommandOptions & { readonly trials?: number },
 ): Promise<number> {
   const { trials } = options;

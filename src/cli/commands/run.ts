@@ -10,7 +10,7 @@ import type { PlanHead } from '../../plan-model/model.ts';
 import { nounOf, onlyHereText, verbsOf, workOf } from '../../plan-model/work.ts';
 import { namedPlaybook } from '../../session/package-files.ts';
 import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
-import { type ListOptions, withReadyRun } from '../../session/runs/ready-run.ts';
+import { withReadyRun } from '../../session/runs/ready-run.ts';
 import { type ReadyRun, start } from '../../session/runs/start-run.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -20,22 +20,15 @@ import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
 import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
-import { changesOnlySimulators, isBlocked, runPlan } from './plan.ts';
+import { changesOnlySimulators, isBlocked, type PlanOptions, runPlan } from './plan.ts';
 
-export interface RunOptions extends ListOptions {
+export interface RunOptions extends Omit<PlanOptions, 'html' | 'format'> {
   readonly yes: boolean;
   readonly dryRun: boolean;
   readonly allowPlaintext: boolean;
   readonly skipBlocked: boolean;
-  readonly concurrency?: number;
   readonly wait: boolean;
   readonly expectDigest?: string;
-  readonly fingerprint: boolean;
-  readonly items: boolean;
-  readonly verbose: boolean;
-  readonly out?: string;
-  readonly force: boolean;
-  readonly override?: string;
 }
 
 /** The exit code, or the unfinished run that the operator wants to resume instead of starting a new one. */

@@ -2,7 +2,7 @@ import { operatorError } from '../../errors/or-error.ts';
 import { runsIn } from '../../session/project/find-run.ts';
 import { ledgerIn } from '../../session/project/read-ledger.ts';
 import { recordOf } from '../../session/project/read-run.ts';
-import { isOver, type RunRecord, retryable } from '../../standing/run-record.ts';
+import { type RunRecord, retryable } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
@@ -40,22 +40,14 @@ const hasOpenSignatures = ({ plan }: RunRecord): boolean => (plan.migrationPlan?
 /** Deletes no run that `overview`, reports or later plans need, because nobody could say then where its keys are. */
 export async function prune(shell: Shell, options: CommonOptions & PruneOptions): Promise<number> {
   const home = await openHome(options.home);
-  const over = (await listedRuns(options.home)).filter(
-    ({ record }) =>
-      record !== null &&
-      isOver(record.state) &&
-      !record.isOwned &&
-      retryable(record) === 0 &&
-      !hasOpenSignatures(record),
-  );
+  const over = (await listedRuns(options.home))
+    .flatMap(({ record }) => record ?? [])
+    .filter((record) => record.isOver && !record.isOwned && retryable(record) === 0 && !hasOpenSignatures(record));
   const { neededRuns } = await ledgerIn(options.home);
-  const isNeeded = ({ run, record }: ListedRun): boolean =>
-    neededRuns.has(run) || record?.wrappingKeys.length !== 0 || record.plan.inventory?.lacksNamedKey === true;
+  const isNeeded = ({ run, wrappingKeys, plan }: RunRecord): boolean =>
+    neededRuns.has(run) || wrappingKeys.length > 0 || plan.inventory?.lacksNamedKey === true;
   const needed = over.filter(isNeeded).length;
-  const old = over
-    .filter((run) => !isNeeded(run))
-    .slice(options.keep)
-    .map(({ run }) => run);
+  const old = over.flatMap((record) => (isNeeded(record) ? [] : record.run)).slice(options.keep);
   if (old.length > 0 && !options.yes) await confirm(shell.io, `Delete the records of ${old.length} runs?`);
   await home.deleteRuns(old);
   await showPruned(createScreen(shell.io), old, needed, options.json);

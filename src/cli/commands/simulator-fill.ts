@@ -13,14 +13,7 @@ import { readDevices } from '../../session/project/read-devices.ts';
 import { type NewFile, writeWholeFolder } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 
-export interface FillOptions {
-  readonly count: number;
-  readonly type: FillRequest['type'];
-  readonly prefix: string;
-  readonly nonextractableShare: number;
-}
-
-export async function simulatorFill(shell: Shell, name: string, options: CommonOptions & FillOptions): Promise<number> {
+export async function simulatorFill(shell: Shell, name: string, options: CommonOptions & FillRequest): Promise<number> {
   const settings = namedDevice(await readDevices(options), name);
   const { count, type, prefix, nonextractableShare } = options;
   const made = await fillDevice(shell, options, { settings, request: { count, type, prefix, nonextractableShare } });

@@ -3,6 +3,7 @@
 import { count } from '../../encoding/quantities.ts';
 import { groundsInWords } from '../../gate/grounds.ts';
 import { FINDINGS, type Finding } from '../../ledger/findings.ts';
+import type { CheckResult } from '../../migration/check/check-old-device.ts';
 import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -18,12 +19,7 @@ interface ViewOptions extends Verbosity {
   readonly isOfMigration: boolean;
 }
 
-interface Checked {
-  readonly report: CheckReport;
-  /** The rows of `--leave` that name no object of the device. */
-  readonly unusedRows: readonly string[];
-  readonly explained: readonly ExplainedObject[] | undefined;
-}
+type Checked = Pick<CheckResult, 'report' | 'unusedRows' | 'explained'>;
 
 /** The tasks of a migration explain these findings, so a terminal repeats them only for a few objects. */
 const IN_TASKS: readonly Finding[] = [
@@ -53,9 +49,8 @@ export async function showCheck(screen: Screen, checked: Checked, options: ViewO
   for (const object of explained ?? []) await showNeeds(screen, object);
 }
 
-interface Listed extends Pick<ViewOptions, 'items'> {
+interface Listed extends Pick<ViewOptions, 'items'>, Pick<Checked, 'unusedRows'> {
   readonly rows: readonly CheckRow[];
-  readonly unusedRows: readonly string[];
 }
 
 /** Number of objects that are shown without `--items`. */

@@ -14,15 +14,10 @@ import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
-import { findStanding, showStanding } from './next-view.ts';
+import { findStanding, showStanding, type Verbosity } from './next-view.ts';
 import { showFinishedRun } from './run-view.ts';
 
 type RunPlace = Pick<CommonOptions, 'home' | 'json' | 'carried' | 'folder'>;
-
-/** A command without the option `--verbose` shows every notice. */
-interface Verbosity {
-  readonly verbose?: boolean;
-}
 
 /** A run that gets a signal at its very end finishes as usual, but its command must not go on. */
 export function requireNoSignal({ interrupts }: Shell): void {
@@ -54,21 +49,16 @@ const followingUntil =
   async (begin) => {
     requireNoSignal(shell);
     const display = await progressDisplay(shell.io, options.json);
-    const say = (text: string): void => {
-      if (!options.json) display.say(text);
-    };
+    const say = (text: string): void => display.say(text);
+    // A command without the option `--verbose` shows every notice.
     const isBrief = options.verbose === false && shell.io.stderr.columns() !== null;
     const notice: RunObserver['notice'] = (text, kind) => {
       if (!isBrief || kind !== 'routine') say(escapeControls(text));
     };
-    try {
-      const result = await withSignals(shell, () => begin({ progress: (now) => display.show(now), notice }), say);
-      display.stop();
-      await finish(createScreen(shell.io, options.carried), result);
-      return result;
-    } finally {
-      display.stop();
-    }
+    const observer: RunObserver = { progress: (progress) => display.show(progress), notice };
+    const result = await withSignals(shell, () => begin(observer), say).finally(() => display.stop());
+    await finish(createScreen(shell.io, options.carried), result);
+    return result;
   };
 
 export const following = (shell: Shell, options: RunPlace): Follow =>

@@ -214,7 +214,7 @@ const FIRST_STAGES: readonly string[] = ['escrow', 'move', 'replace', 'replace-p
 
 /** A later plan that waits for its confirmation leaves the list out, because its command ends with one. */
 async function showAsks(screen: Screen, plan: MigrationDocument, options: MigrationViewOptions): Promise<void> {
-  const { asks = [] } = options;
+  const asks = options.asks?.map((text) => ({ text })) ?? [];
   const { stages, openWork, next, standing } = plan;
   if (standing !== undefined) return await showWorkForPeople(screen, plan, options);
   const isFirst = stages.some(({ stage, summary }) => FIRST_STAGES.includes(stage) && summary.move > 0);
@@ -239,10 +239,7 @@ async function showShortAsks(
   const due = openWork.filter((task) => briefOf(task) === undefined);
   const later = openWork.flatMap((task) => briefOf(task) ?? []);
   if (due.length > 0) await screen.result(screen.styles.bold('The migration needs this now:'));
-  await showNumbered(
-    screen,
-    due.map(({ text }) => text),
-  );
+  await showNumbered(screen, due);
   const rest = isFirst
     ? `The migration will ask for: ${later.join('; ')}.`
     : `${quantity(later.length, 'more task')} will follow.`;

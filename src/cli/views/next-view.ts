@@ -61,10 +61,7 @@ export async function showWorkForPeople(
 
 /** Prints one numbered list, and one block of YAML. */
 export async function showOpenWork(screen: Screen, { openWork = [], edit }: OpenWorkDocument): Promise<void> {
-  await showNumbered(
-    screen,
-    openWork.map(({ text }) => text),
-  );
+  await showNumbered(screen, openWork);
   await showEdit(screen, edit);
 }
 
@@ -75,9 +72,9 @@ export async function showEdit(screen: Screen, edit: MigrationEdit | undefined):
   await resultLines(screen, ['', ...edit.lines.map(escapeControls), '']);
 }
 
-export async function showNumbered(screen: Screen, texts: readonly string[]): Promise<void> {
+export async function showNumbered(screen: Screen, tasks: readonly { readonly text: string }[]): Promise<void> {
   const { width } = screen;
-  for (const [index, text] of texts.entries()) {
+  for (const [index, { text }] of tasks.entries()) {
     const number = `${String(index + 1).padStart(3)}. `;
     const whole = screen.withOptions(escapeControls(text));
     const lines = width === null ? [whole] : wrapLines(whole, Math.max(1, width - number.length));

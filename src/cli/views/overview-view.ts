@@ -7,8 +7,8 @@ import { count, quantity } from '../../encoding/quantities.ts';
 import { openWorkJson, withCarried } from '../../report/open-work-json.ts';
 import { overviewJson, placeRows } from '../../report/overview-parts.ts';
 import type { Concern } from '../../standing/concern.ts';
-import { type Overview, PLACES, placeWords, RETIRED_WORDS } from '../../standing/overview.ts';
-import type { Place } from '../../standing/places.ts';
+import { type Overview, placeWords, RETIRED_WORDS } from '../../standing/overview.ts';
+import { PLACES, type Place } from '../../standing/places.ts';
 import { nextArguments } from '../../standing/standing.ts';
 import { needsPeople } from '../../standing/tasks.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
@@ -36,25 +36,6 @@ export function showOverview(screen: Screen, overview: Overview, options: Overvi
 }
 
 const ORDER = Object.keys(PLACES) as readonly Place[];
-
-/** The parts of the bar differ without colours too. */
-const LOOKS: Readonly<Record<Place, readonly [symbol: string, style: Exclude<keyof Styles, 'bold'>]>> = {
-  moved: ['█', 'green'],
-  replaced: ['▓', 'green'],
-  otherFormat: ['▒', 'yellow'],
-  openData: ['▒', 'yellow'],
-  uncertified: ['▒', 'yellow'],
-  openTrust: ['▒', 'yellow'],
-  backedUp: ['○', 'green'],
-  leftBehind: ['·', 'cyan'],
-  retired: ['■', 'cyan'],
-  destroyed: ['·', 'dim'],
-  packed: ['○', 'cyan'],
-  cannotLeave: ['▒', 'red'],
-  leftOut: ['░', 'yellow'],
-  toDo: ['░', 'dim'],
-  needsAttention: ['x', 'red'],
-};
 
 /** Width of the bar if the terminal is wide enough. */
 const WIDEST = 72;
@@ -93,9 +74,9 @@ async function showText(screen: Screen, overview: Overview, options: OverviewOpt
 function placeLines({ counts, places }: Overview, styles: Styles): readonly string[] {
   const countOf = (words: string): number => places.keys.filter((key) => placeWords(key) === words).length;
   return ORDER.flatMap((place) => {
-    const [symbol, style] = LOOKS[place];
+    const { symbol, colour } = PLACES[place];
     const line = (many: number, name: string): readonly string[] =>
-      many === 0 ? [] : [`  ${count(many).padStart(8)}  ${styles[style](symbol)} ${name}`];
+      many === 0 ? [] : [`  ${count(many).padStart(8)}  ${styles[colour](symbol)} ${name}`];
     if (place !== 'retired') return line(counts[place], PLACES[place].name);
     return RETIRED_WORDS.flatMap((words) => line(countOf(words), words));
   });
@@ -122,7 +103,7 @@ async function showConcern(
 async function showItems(screen: Screen, overview: Overview): Promise<void> {
   const { styles } = screen;
   const rows = [...placeRows(overview)].map(({ name, kind, place, words, run }) => {
-    const paint: Paint = styles[LOOKS[place][1]];
+    const paint: Paint = styles[PLACES[place].colour];
     return [name, kind, paintedCell(words, paint), run ?? '-'];
   });
   const columns = [LABEL, { title: 'TYPE' }, { title: 'WHERE' }, { title: 'RUN' }];
@@ -139,8 +120,8 @@ function bar({ counts, total }: Overview, cells: number, styles: Styles): string
     .map((place) => {
       const start = Math.round((free * seen) / total);
       seen += counts[place];
-      const [symbol, style] = LOOKS[place];
-      return styles[style](symbol.repeat(1 + Math.round((free * seen) / total) - start));
+      const { symbol, colour } = PLACES[place];
+      return styles[colour](symbol.repeat(1 + Math.round((free * seen) / total) - start));
     })
     .join('');
 }

@@ -7,7 +7,7 @@ import { serialText } from '../../device/serial-numbers.ts';
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { keyKind } from '../../keys/key-record.ts';
-import { addTo } from '../../lists-by-key.ts';
+import { groupBy } from '../../lists-by-key.ts';
 import { differenceSentences } from '../../plan/forecast/differences.ts';
 import {
   declaredInputs,
@@ -149,14 +149,10 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ([name, value]) => (name === 'prefix' && value !== '') || value !== declared[name]?.default,
   );
   const { will, not } = verbsOf(head);
-  const counted = (
-    title: string,
-    action: PlanItem['action'],
-    textsOf: (item: PlanItem) => readonly string[],
-  ): string[] => {
-    const groups = new Map<string, PlanItem[]>();
-    for (const item of items) for (const text of item.action === action ? textsOf(item) : []) addTo(groups, text, item);
-    const sorted = [...groups].sort(([, one], [, other]) => other.length - one.length);
+  const having = (action: PlanItem['action']): readonly PlanItem[] => items.filter((item) => item.action === action);
+  const renamed = having('move').filter(({ source }) => source.kind === 'key' && source.newName);
+  const counted = (title: string, chosen: readonly PlanItem[], textOf = (_item: PlanItem): string => ''): string[] => {
+    const sorted = [...groupBy(chosen, textOf)].sort(([, one], [, other]) => other.length - one.length);
     const lines = sorted.slice(0, SHORT_REASONS).map(([text, all]) => {
       const examples = `${all.slice(0, 2).map(labelOfItem).join(', ')}${all.length > 2 ? ', …' : ''}`;
       return `${title} ${quantity(all.length, noun)} (${escapeControls(examples)})${text && `: ${escapeControls(text)}`}`;
@@ -165,7 +161,6 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
       ? [...lines, `${title} ${count(sorted.length - lines.length)} other cases, which --items lists`]
       : lines;
   };
-  const general = ({ reason }: PlanItem): string[] => [(reason ?? '').split(/ as |: /)[0] ?? ''];
   return [
     `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
     `Digest ${head.digest}`,
@@ -178,17 +173,19 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
     ...noteLines({ ...head, warnings: head.warnings.filter((warning) => !isAboutHalves(warning)) }, styles),
     ...section(DIFFERENCES, notableDifferences(head), styles),
-    ...counted(`Will ${will}:`, 'move', () => ['']),
-    ...counted('  With a new name:', 'move', ({ source }) => (source.kind === 'key' && source.newName ? [''] : [])),
+    ...counted(`Will ${will}:`, having('move')),
+    ...counted('  With a new name:', renamed),
     ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
     ...effectLines(head.effects?.filter(({ what }) => what !== CANARY)).map((line) => `  ${escapeControls(line)}`),
-    ...counted(`Not ${not}:`, 'duplicate', general),
-    ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, 'skip', general),
-    ...counted(styles.red('Blocked:'), 'block', ({ reason }) => [reason ?? '']),
+    ...counted(`Not ${not}:`, having('duplicate'), generalReason),
+    ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, having('skip'), generalReason),
+    ...counted(styles.red('Blocked:'), having('block'), ({ reason }) => reason ?? ''),
     styles.dim('--verbose shows all steps, inputs and notes, and --items all keys.'),
     ...closingLines(head, `${noun}s`, styles),
   ].filter((line) => line !== '');
 }
+
+const generalReason = ({ reason }: PlanItem): string => (reason ?? '').split(/ as |: /)[0] ?? '';
 
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 
@@ -210,12 +207,8 @@ function itemRow(item: PlanItem, reasons: string): readonly Cell[] {
  */
 function reasonLines(items: readonly PlanItem[], heading: string, styles: Styles): string[] {
   if (items.length === 0) return [];
-  const counts = new Map<string, number>();
-  for (const { reason } of items) {
-    const general = (reason ?? '').split(/ as |: /)[0] ?? '';
-    counts.set(general, (counts.get(general) ?? 0) + 1);
-  }
-  const reasons = [...counts].sort(([, a], [, b]) => b - a);
+  const counts = [...groupBy(items, generalReason)].map(([reason, { length }]) => [reason, length] as const);
+  const reasons = counts.sort(([, a], [, b]) => b - a);
   const more = reasons.slice(SHOWN_REASONS).reduce((sum, [, many]) => sum + many, 0);
   return [
     styles.bold(heading),

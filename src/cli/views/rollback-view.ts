@@ -8,17 +8,6 @@ import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Cell } from '../terminal/table.ts';
 import { LABEL, paintedCell, showTable } from './item-table.ts';
 
-export interface RollbackCounts {
-  /** Plan indexes of the keys that can be rolled back. */
-  readonly keys: readonly number[];
-  /** Number of keys that stay. */
-  readonly staying: number;
-  /** True if a device only schedules the deletion of its copies. */
-  readonly isScheduled: boolean;
-  /** The number of `keys` for which only a statement is withdrawn. */
-  readonly statements: number;
-}
-
 /**
  * The words for each kind of rollback: copies of keys are deleted, their usage is switched on again, results of files
  * are deleted, old files come back.
@@ -61,12 +50,16 @@ export const showRollback = (
   screen: Screen,
   items: AsyncIterable<RollbackItem>,
   options: ViewOptions,
-): Promise<RollbackCounts> => (options.isJson ? showJson(screen, items, options) : showText(screen, items, options));
+): Promise<Tally> => (options.isJson ? showJson(screen, items, options) : showText(screen, items, options));
 
 class Tally {
+  /** Plan indexes of the keys that can be rolled back. */
   readonly keys: number[] = [];
+  /** Number of keys that stay. */
   staying = 0;
+  /** True if a device only schedules the deletion of its copies. */
   isScheduled = false;
+  /** The number of `keys` for which only a statement is withdrawn. */
   statements = 0;
 
   add({ index, stays, isScheduled, isStatement }: RollbackItem): void {
@@ -81,7 +74,7 @@ async function showJson(
   screen: Screen,
   items: AsyncIterable<RollbackItem>,
   { run, kind, isShown }: ViewOptions,
-): Promise<RollbackCounts> {
+): Promise<Tally> {
   const tally = new Tally();
   async function* lines(): AsyncIterable<string> {
     yield `{"run":${JSON.stringify(run)},"items":[`;
@@ -109,7 +102,7 @@ async function showText(
   screen: Screen,
   items: AsyncIterable<RollbackItem>,
   { run, kind, noun, allItems }: ViewOptions,
-): Promise<RollbackCounts> {
+): Promise<Tally> {
   const { styles } = screen;
   const { heading, stays: stayed, isDeleted } = KINDS[kind];
   const tally = new Tally();
@@ -138,7 +131,7 @@ async function showText(
   return tally;
 }
 
-function restoredSummary({ keys, staying, statements }: RollbackCounts): string {
+function restoredSummary({ keys, staying, statements }: Tally): string {
   if (keys.length + staying === 0) return 'No key is still retired by this run, so there is nothing to roll back.';
   const restored = keys.length - statements;
   return [
@@ -148,7 +141,7 @@ function restoredSummary({ keys, staying, statements }: RollbackCounts): string 
   ].join(' ');
 }
 
-function summary({ keys, staying, isScheduled }: RollbackCounts, noun: string): string {
+function summary({ keys, staying, isScheduled }: Tally, noun: string): string {
   if (keys.length + staying === 0) return 'Nothing that this run created is left, so there is nothing to roll back.';
   const left = staying === 0 ? '' : ` ${quantity(staying, `${noun} stays`, `${noun}s stay`)} on the target.`;
   if (keys.length === 0) return `Nothing will be deleted.${left}`;
@@ -156,19 +149,19 @@ function summary({ keys, staying, isScheduled }: RollbackCounts, noun: string): 
   return `The copies of ${quantity(keys.length, noun)} ${undone}.${left} The source ${noun}s are not changed.`;
 }
 
-function resultsSummary({ keys, staying }: RollbackCounts): string {
+function resultsSummary({ keys, staying }: Tally): string {
   if (keys.length + staying === 0) return 'No result of this run is left, so there is nothing to roll back.';
   const left = staying === 0 ? '' : ` ${quantity(staying, 'result stays', 'results stay')}.`;
   return `The results for ${quantity(keys.length, 'file')} will be deleted.${left} The files themselves are not changed.`;
 }
 
-function filesSummary({ keys, staying }: RollbackCounts): string {
+function filesSummary({ keys, staying }: Tally): string {
   if (keys.length + staying === 0) return 'No file is still replaced by this run, so there is nothing to roll back.';
   const left = staying === 0 ? '' : ` ${quantity(staying, 'file stays as it is', 'files stay as they are')}.`;
   return `${quantity(keys.length, 'file')} will have the old content again, under the old key.${left} First stop the applications that use them.`;
 }
 
-const SUMMARIES: Readonly<Record<keyof typeof KINDS, (counts: RollbackCounts, noun: string) => string>> = {
+const SUMMARIES: Readonly<Record<keyof typeof KINDS, (counts: Tally, noun: string) => string>> = {
   copies: summary,
   usage: restoredSummary,
   results: resultsSummary,

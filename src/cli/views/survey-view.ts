@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { count, quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
+import { compareNames, firstNames } from '../../encoding/wording.ts';
 import { shownLabel, shownName } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { groupBy } from '../../lists-by-key.ts';
@@ -65,8 +65,6 @@ function groupsOf(
   return [...groups].sort(([, a], [, b]) => b.length - a.length);
 }
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 /** Number of reasons that the summary shows for each route. */
 const SHOWN_REASONS = 3;
 const SHOWN_LABELS = 3;
@@ -94,7 +92,7 @@ async function* summaryLines(result: SurveyResult, screen: Screen): AsyncIterabl
   for (const route of ROUTES) {
     const groups = groupsOf(keys, route);
     const reasons = groups.slice(0, SHOWN_REASONS).map(([reason, group]) => {
-      const labels = group.map(({ record }) => shownLabel(record) || shownName(record)).sort(collator.compare);
+      const labels = group.map(({ record }) => shownLabel(record) || shownName(record)).sort(compareNames);
       return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${firstNames(labels, SHOWN_LABELS)})`;
     });
     const total = groups.reduce((sum, [, group]) => sum + group.length, 0);

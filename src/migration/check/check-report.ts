@@ -2,6 +2,7 @@
 
 import { count, keys } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { groundsInWords } from '../../gate/grounds.ts';
 import { usersIn } from '../../keys/allowed-losses.ts';
 import { labelText, shownLabel, shownName } from '../../keys/key-record.ts';
@@ -12,21 +13,13 @@ import type { Ledger } from '../../ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../../ledger/records.ts';
 import { groupBy } from '../../lists-by-key.ts';
 
-export interface CheckRow {
+export interface CheckRow extends Pick<CheckResult, 'finding' | 'reason' | 'statement' | 'trustStatement' | 'blocked'> {
   readonly label: string;
   /** Only for a key without a label: the name that screens show. */
   readonly name?: string;
   readonly id: string;
   /** For example `aes-256` or `certificate`. */
   readonly kind: string;
-  readonly finding: Finding;
-  readonly reason: string;
-  /** For a key whose successor or copy cannot read its data: the statement that no other data needs it. */
-  readonly statement?: string;
-  /** For a replaced signing key: the statement that nobody needs its signatures. */
-  readonly trustStatement?: string;
-  /** The reason for which the last plan has found no route for the key. */
-  readonly blocked?: string;
   readonly decision: Decision | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
@@ -148,13 +141,10 @@ function hiddenNote(old: string, { label, reason, mayGo }: CheckRow): string {
 
 function changedNotes(objects: readonly CheckRow[]): readonly string[] {
   const changed = objects.filter((row) => row.changed === true);
-  const labels = `${changed
-    .slice(0, 3)
-    .map(({ label, name }) => name ?? label)
-    .join(', ')}${changed.length > 3 ? ', …' : ''}`;
+  const labels = changed.map(({ label, name }) => name ?? label);
   const [has, it] = changed.length === 1 ? ['has', 'it'] : ['have', 'them'];
   const note =
-    `${keys(changed.length, 'object')} (${labels}) ${has} changed since the decision to leave ${it} behind. ` +
+    `${keys(changed.length, 'object')} (${firstNames(labels, 3)}) ${has} changed since the decision to leave ${it} behind. ` +
     'To decide again, write a new reason into the row of the list for leave, and check with that list. To move an object instead, remove its row.';
   return changed.length === 0 ? [] : [note];
 }

@@ -1,8 +1,3 @@
-/**
- * Creates the files for the evidence of a whole migration: the overview, the last check of each old device, and the
- * files of every run. It also says plainly what the checks do not prove.
- */
-import { count, keys, time } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groundsInWords } from '../../gate/grounds.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
@@ -13,7 +8,7 @@ import { overviewJson } from '../../report/overview-parts.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import { overviewOf } from '../../standing/overview.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
-import { deviceVerdicts, editedSentence, isEditedSince, runsAfter } from '../../standing/verdicts.ts';
+import { deviceVerdicts, editedSentence, foundSentence, isEditedSince, runsAfter } from '../../standing/verdicts.ts';
 import { inBlocks, type NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
 import { runningBuild } from './build.ts';
@@ -38,11 +33,8 @@ export function stateOf(known: KnownRuns): MigrationState {
       warnings.push(`No check of ${name} is recorded, so nothing here shows that it can go.`);
       continue;
     }
-    const { device, at, open, total, simulated } = check;
-    const found = open === 0 ? 'no object' : `${count(open)} of ${keys(total, 'object')}`;
-    (open === 0 ? checks : warnings).push(
-      `The check of ${time(at)} found ${found} for which ${device.name} was needed.`,
-    );
+    const { device, open, simulated } = check;
+    (open === 0 ? checks : warnings).push(foundSentence(check, name));
     if (open === 0) checks.push(...groundsInWords(check.grounds));
     checks.push(...check.notes);
     if (simulated.length > 0)

@@ -5,6 +5,7 @@
 
 import type { DeviceDescription } from '../../device/adapter.ts';
 import { keys as inWords } from '../../encoding/quantities.ts';
+import { compareNames } from '../../encoding/wording.ts';
 import { keyKind, shownLabel, shownName } from '../../keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
 import { simulatedNote } from '../../report/html.ts';
@@ -68,13 +69,11 @@ const TASKS: Readonly<Partial<Record<SurveyRoute, string>>> = {
   clone: 'Copy KEYS with the tool of the vendor, because keyferry cannot move them.',
 };
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 export async function* surveyPage(surveyed: SurveyedDevice): AsyncIterable<string> {
   const { device, targets, remarks = [], at, list } = surveyed;
   const keys = surveyed.keys
     .filter(({ record }) => countsAsKey(record))
-    .sort((one, other) => collator.compare(shownLabel(one.record), shownLabel(other.record)));
+    .sort((one, other) => compareNames(shownLabel(one.record), shownLabel(other.record)));
   const having = (routes: readonly SurveyRoute[]): readonly SurveyedKey[] =>
     routes.flatMap((route) => keys.filter((key) => key.route === route));
   const staying = having(STAYING);

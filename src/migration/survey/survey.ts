@@ -6,6 +6,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../device/adapter.ts';
+import { compareNames } from '../../encoding/wording.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../keys/key-record.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -125,11 +126,9 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
   });
 }
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 /** Devices list their keys in any order. The collator finds `a1` and `a01` equal, so the last comparison has bytes. */
 export function byName({ record: one }: SurveyedKey, { record: other }: SurveyedKey): number {
-  const byLabel = collator.compare(one.label, other.label);
+  const byLabel = compareNames(one.label, other.label);
   if (byLabel !== 0) return byLabel;
   const [first, second] = [sortText(one), sortText(other)];
   if (first === second) return 0;
