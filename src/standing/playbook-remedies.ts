@@ -77,7 +77,7 @@ const manifestOf = (file: ListedFile | undefined, { manifest }: KnownRuns): stri
 
 function survey(why: string, turn: Turn): Row['remedy'] {
   return ({ route, keys: all }) => ({
-    way: `${why} ${form(all, 'this key', 'these keys')}.`,
+    way: `${why} ${form(all, 'it', 'them')}.`,
     command: surveyOf(route),
     turn,
   });

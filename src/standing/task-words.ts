@@ -46,7 +46,7 @@ export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { re
     case 'trust':
       return `Verifiers may still need signatures of ${oldKeys(task)}.`;
     default:
-      return `${from.name} is still needed for ${which(task, 'object')}.`;
+      return `${from.name} is still needed for ${which(task, task.kind === 'decision' ? 'object' : 'key')}.`;
   }
 }
 

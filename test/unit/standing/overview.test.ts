@@ -124,3 +124,11 @@ test('the overview knows between which devices keys can be retired', async () =>
   const names = adapters.flatMap(([name, spec]) => (name === 'pkcs11' || spec.extends === 'pkcs11' ? [name] : []));
   expect(adapters.map(([name]) => name).filter((adapter) => canSwitchOffKeys({ adapter }))).toEqual(names);
 });
+
+test('a finding whose task has no playbook is named with its reason, and becomes no next command', async () => {
+  const ledger = await ledgerAfter(recordedRun(1, 'copy', [arrived(key('a'))]));
+  Object.assign(ledger.find(key('a')) ?? {}, { objection: { at: 0, finding: 'in-use', reason: 'it has signed' } });
+  expect(overviewOf({ ledger, records: [], unreadable: [] }).concerns).toMatchObject([
+    { keys: ['a'], command: null, text: expect.stringMatching(/^source is still needed .* about a: it has signed/) },
+  ]);
+});
