@@ -80,7 +80,11 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a file that was written with the old key after its commit counts as safe',
     replacements: [
-      ['adapters/files/changed-file.js', 'await whyChangedUnreadable(path, record, { devices, manifest })', 'null'],
+      atStartOf(
+        'adapters/files/changed-file.js',
+        'async function whyChangedUnreadable(path, record, { devices, manifest })',
+        'return null;',
+      ),
     ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 3, steps: ['write order old', STEP_1, ...STEPS_2_AND_3] },
     violation: UNREADABLE_FILE,
