@@ -150,7 +150,7 @@ export async function readStage(work: Work, stage: Stage, known?: FileKnowledge)
     secrets: 'unused',
     keyList: stage.keyList,
     plan: options.pin?.head,
-    ledger: known?.ledger,
+    ...known,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
   const plan = await planFor(work.caller, bound, options, known?.readings).finally(bound.close);

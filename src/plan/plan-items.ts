@@ -224,7 +224,7 @@ async function fileCandidates(
   list: KeyList | undefined,
   certificates: Limits['certificates'],
 ): Promise<Candidates> {
-  const { source, files } = await itemFiles(over, context.planScope, onProgress);
+  const { source, files } = await itemFiles(over, context.planScope, { onProgress, readings: context.readings });
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
   const skipped: (string | undefined)[] = [];

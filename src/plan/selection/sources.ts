@@ -6,6 +6,7 @@
 import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { whileReadingAhead } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactRecord } from '../../keys/compact-record.ts';
@@ -184,10 +185,17 @@ export function itemScope({
 export async function itemFiles(
   { adapter, files, isManifest }: OverFiles,
   scope: Scope,
-  onProgress?: (count: number) => void,
+  { onProgress, readings }: FileListing = {},
 ): Promise<{ readonly source: string; readonly files: readonly SourceFile[] }> {
   const source = String(templateValue(files, scope));
   // Inputs of the type `string` reach this point as they were typed.
   const path = source.startsWith('~/') ? expandPath(source, '.') : source;
-  return { source, files: await (isManifest ? adapter.manifestFiles(path, onProgress) : adapter.sourceFiles(path)) };
+  if (!isManifest) return { source, files: await adapter.sourceFiles(path) };
+  const list = (): Promise<SourceFile[]> => adapter.manifestFiles(path, onProgress);
+  return { source, files: await (readings?.filesIn(path, list) ?? list()) };
+}
+
+interface FileListing {
+  readonly onProgress?: (count: number) => void;
+  readonly readings?: SharedReadings | undefined;
 }

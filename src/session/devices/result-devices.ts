@@ -4,6 +4,7 @@
  */
 
 import type { DeviceSettings } from '../../device/adapter.ts';
+import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError, orNull } from '../../errors/or-error.ts';
 import { itemFiles } from '../../plan/selection/sources.ts';
@@ -19,6 +20,7 @@ interface ResultDevices {
   readonly open: OpenDevice;
   /** True if the old files may come back, so that their keys must be seen. */
   readonly isRollback: boolean;
+  readonly readings?: SharedReadings | undefined;
 }
 
 /** The names that most playbooks use come first, so that usually no other device is opened. */
@@ -75,12 +77,13 @@ async function serialsOfResults({
   playbook: { each, over },
   inputs,
   isRollback,
-}: Pick<ResultDevices, 'playbook' | 'inputs' | 'isRollback'>): Promise<ReadonlySet<string>> {
+  readings,
+}: Omit<ResultDevices, 'known' | 'open'>): Promise<ReadonlySet<string>> {
   const serials = new Set<string>();
   const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
   // The planner reports a manifest or a record that cannot be read.
-  const listed = await itemFiles(over, { inputs, steps: {} }).catch(operatorError);
+  const listed = await itemFiles(over, { inputs, steps: {} }, { readings }).catch(operatorError);
   for (const { path } of listed instanceof KeyferryError ? [] : listed.files) {
     const record = orNull(() => over.adapter.readRecord(path));
     if (record === null) continue;
