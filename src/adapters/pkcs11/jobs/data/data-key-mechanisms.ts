@@ -8,12 +8,12 @@ import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats
 import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
 import { inWords } from '../../../../keys/key-record.ts';
 import type { ResolvedWrap } from '../../abilities.ts';
-import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../../module/attribute-codec.ts';
-import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../../module/constants.ts';
+import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
+import { CKA, CKF_MECHANISM, CKM } from '../../module/constants.ts';
 import type { Attribute, Handle, Mechanism } from '../../module/cryptoki.ts';
 import { attempt, discard } from '../../module/optional-calls.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
-import { createSessionKey } from '../../operations/session-keys.ts';
+import { AES_SESSION_KEY, createSessionKey } from '../../operations/session-keys.ts';
 import { hasFipsLimitsForPairs } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
 import { Answers } from '../../token-cache.ts';
@@ -80,12 +80,6 @@ async function isAble(token: Token, direction: Direction, name: string, type: nu
   return (flags & (direction === 'wrap' ? CKF_MECHANISM.WRAP : CKF_MECHANISM.UNWRAP)) !== 0;
 }
 
-/** A Luna Cloud HSM takes only secret keys that are private and sensitive. */
-const SESSION_KEY: readonly Attribute[] = sessionKeyTemplate(CKO.SECRET_KEY, CKK.AES, {
-  PRIVATE: true,
-  SENSITIVE: true,
-});
-
 /**
  * A throw-away key wraps or unwraps a data key whose value is known, and the result is compared. Returns null if the
  * device does not allow such keys.
@@ -94,7 +88,7 @@ async function tryThrowAwayKey(token: Token, direction: Direction, mechanism: Me
   const { module, pool } = token;
   const usage = [CKA.ENCRYPT, CKA.DECRYPT, direction === 'wrap' ? CKA.WRAP : CKA.UNWRAP];
   const template = [
-    ...SESSION_KEY,
+    ...AES_SESSION_KEY,
     ulongAttribute(CKA.VALUE_LEN, 16),
     ...usage.map((type) => boolAttribute(type, true)),
   ];
@@ -121,7 +115,7 @@ async function tryThrowAwayKey(token: Token, direction: Direction, mechanism: Me
       pool.use((session) => module.encrypt(session, mechanism, wrapping, PROBE_SESSION_KEY)),
     );
     if (encrypted === null) return null;
-    const use = [...SESSION_KEY, boolAttribute(CKA.ENCRYPT, true), boolAttribute(CKA.EXTRACTABLE, true)];
+    const use = [...AES_SESSION_KEY, boolAttribute(CKA.ENCRYPT, true), boolAttribute(CKA.EXTRACTABLE, true)];
     const unwrapIn = (session: Handle, more: readonly Attribute[]) =>
       module.C_UnwrapKey(session, mechanism, wrapping, encrypted, [...use, ...more]);
     const dataKey = keep(
