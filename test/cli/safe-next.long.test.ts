@@ -98,6 +98,7 @@ test('the signers of a plan read its stages in short lines', async () => {
 test('no suggested path begins with a hyphen, and a CSR keeps its released name', async () => {
   const fixture = new MigrationFixture();
   expect((await fixture.keyferry('init', '--yes', '--', '-new')).stdout).toContain('cd ./-new\n');
+  await fixture.fill('app-', 1);
   await putPair(fixture, '=1+1', newPair());
   fixture.describe('inputs: { subject: CN=web }');
   const { stdout } = await fixture.keyferry('migrate', '--yes', '--home=-state');
