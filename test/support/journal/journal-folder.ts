@@ -1,3 +1,4 @@
+/** Creates journals on disk that are deleted after each test. */
 import type { Journal } from '../../../src/journal/journal.ts';
 import type { JournalTuning } from '../../../src/journal/sqlite/journal-writer.ts';
 import { createJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';

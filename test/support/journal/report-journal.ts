@@ -1,3 +1,4 @@
+/** Creates the journal of a finished run with keys, for tests of views and reports. */
 import type { Entry } from '../../../src/journal/entry.ts';
 import type { Journal } from '../../../src/journal/journal.ts';
 import { createJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
