@@ -15,7 +15,7 @@ interface SurveyFile {
   readonly migration: Migration | undefined;
 }
 
-/** Enough for the survey of 100,000 keys. Of a longer file, the beginning is compared, so a copy of it is kept. */
+/** Enough for 100,000 keys. A longer file is not read to its end, so it is never replaced without a copy. */
 const MAX_CSV_BYTES = 64 * 1024 * 1024;
 
 /** Resolves as `writeOutput` does. Rejects with `file-unreadable` if the file is somebody's list of keys. */

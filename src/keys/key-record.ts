@@ -324,7 +324,7 @@ export interface NewName {
   readonly label?: string | undefined;
   /** In lower-case hex. */
   readonly id?: string | undefined;
-  /** Set if the files of an earlier successor have the usual names already. */
+  /** Adds the id to the file names of the CSR and the public key, so that those of an earlier successor stay. */
   readonly hasIdInFileNames?: true;
 }
 
