@@ -167,10 +167,24 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
 function serialCallsOf({ manufacturer }: TokenInfo): readonly (keyof Cryptoki)[] {
   // NSS 3.87 never returns from some calls if several threads delete objects at the same time.
   if (manufacturer.startsWith('Mozilla')) return ['C_DestroyObject'];
-  // openCryptoki 3.8.1 can crash if one thread searches while another deletes a session object. Closing a session
-  // deletes its objects too.
-  return manufacturer.startsWith('IBM') ? ['findObjects', 'C_DestroyObject', 'C_CloseSession'] : [];
+  // openCryptoki 3.8.1 can crash during a search. The locking of its objects and sessions was corrected in 2020
+  // (https://github.com/opencryptoki/opencryptoki/pull/283).
+  return manufacturer.startsWith('IBM') ? CALLS_ON_OBJECTS_AND_SESSIONS : [];
 }
+
+const CALLS_ON_OBJECTS_AND_SESSIONS: readonly (keyof Cryptoki)[] = [
+  'C_OpenSession',
+  'C_CloseSession',
+  'findObjects',
+  'C_GetAttributeValue',
+  'C_SetAttributeValue',
+  'C_CreateObject',
+  'C_GenerateKey',
+  'C_GenerateKeyPair',
+  'C_UnwrapKey',
+  'C_DeriveKey',
+  'C_DestroyObject',
+];
 
 /** The login uses the number without the tag, because refused PINs are remembered under that number. */
 const withTag = (info: TokenInfo, tag: string | undefined): TokenInfo =>

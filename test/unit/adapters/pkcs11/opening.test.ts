@@ -95,14 +95,16 @@ describe('opening a device for a playbook', () => {
   });
 });
 
-describe('searches and deletions', () => {
+describe('searches and calls that add or remove objects and sessions', () => {
+  const CALLS = ['findObjects', 'C_DestroyObject', 'C_GenerateKey', 'C_CreateObject', 'C_OpenSession'] as const;
+
   it.each([
     ['IBM Corp.', 'take turns', false],
     ['Another Corp.', 'overlap', true],
   ])('on a token from %s %s', async (manufacturer, _, isOverlapping) => {
     let [running, mostAtOnce] = [0, 0];
     const slowly =
-      (real: DirectCryptoki, name: 'findObjects' | 'C_DestroyObject') =>
+      (real: DirectCryptoki, name: (typeof CALLS)[number]) =>
       async (...args: unknown[]) => {
         running += 1;
         mostAtOnce = Math.max(mostAtOnce, running);
@@ -112,8 +114,7 @@ describe('searches and deletions', () => {
       };
     const { device } = await openStubbed({
       personality: { tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, manufacturer })) },
-      stub: (real) =>
-        Object.fromEntries((['findObjects', 'C_DestroyObject'] as const).map((name) => [name, slowly(real, name)])),
+      stub: (real) => Object.fromEntries(CALLS.map((name) => [name, slowly(real, name)])),
     });
     // On an empty token, each search is followed by a session key that proves the login, and by its deletion.
     expect(await Promise.all([listKeys(device), listKeys(device)])).toEqual([[], []]);
