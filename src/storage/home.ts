@@ -4,7 +4,7 @@
  * change, because a run trusts its journal.
  */
 
-import type { Stats } from 'node:fs';
+import { existsSync, type Stats, statSync } from 'node:fs';
 import { readdir, realpath, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -49,11 +49,11 @@ export async function openHome(path: string, options: HomeOptions = {}): Promise
   const what = `The state directory ${path} cannot be used`;
   try {
     const home = await makeHome(resolve(path));
-    await assertTrustedFolder(home, options.identity);
+    assertTrustedFolder(home, options.identity);
     await assertLocalDisk(home, options.statfs);
     const runs = join(home, RUNS);
     await makeFolder(runs);
-    await assertTrustedFolder(runs, options.identity);
+    assertTrustedFolder(runs, options.identity);
     return new HomeFolder(home, runs);
   } catch (error) {
     throw fileError(error, what);
@@ -61,7 +61,7 @@ export async function openHome(path: string, options: HomeOptions = {}): Promise
 }
 
 async function makeHome(path: string): Promise<string> {
-  await makeFolders(dirname(path));
+  if (!existsSync(path)) await makeFolders(dirname(path));
   await makeFolder(path);
   return realpath(path);
 }
@@ -77,6 +77,7 @@ async function makeFolders(path: string): Promise<void> {
 }
 
 async function makeFolder(path: string): Promise<void> {
+  if (existsSync(path)) return;
   try {
     await createPrivateFolder(path);
   } catch (error) {
@@ -171,12 +172,13 @@ export function ownIdentity(): Identity | undefined {
 }
 
 /**
- * Rejects with `state-unsafe` if other users can change the folder, or rename a folder above it. `path` must not
- * contain symbolic links.
+ * Throws `state-unsafe` if other users can change the folder, or rename a folder above it. `path` must not
+ * contain symbolic links. A command checks this before each journal that it reads, and the thread pool would cost more
+ * than the calls themselves.
  */
-async function assertTrustedFolder(path: string, identity: Identity | undefined = ownIdentity()): Promise<void> {
+function assertTrustedFolder(path: string, identity: Identity | undefined = ownIdentity()): void {
   if (identity === undefined) return;
-  const folder = await stat(path);
+  const folder = statSync(path);
   if (folder.uid !== identity.uid) {
     throw unsafe(`${path} belongs to another user (uid ${folder.uid})`, 'Name a folder of your own with --home.');
   }
@@ -184,7 +186,7 @@ async function assertTrustedFolder(path: string, identity: Identity | undefined 
     throw unsafe(`${path} can be written by others (mode ${modeOf(folder)})`);
   }
   for (let ancestor = dirname(path), below = path; ancestor !== below; below = ancestor, ancestor = dirname(ancestor)) {
-    const above = await stat(ancestor);
+    const above = statSync(ancestor);
     if (othersCanRename(above, identity)) {
       throw unsafe(
         `${ancestor}, a folder above ${path}, can be written by others (mode ${modeOf(above)})`,
