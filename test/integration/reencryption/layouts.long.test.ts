@@ -72,7 +72,8 @@ test.each<[string, string, Content, Row, RegExp]>([
   [
     'an HMAC without an IV',
     'data',
-    (encrypt) => Buffer.concat([DEK, encrypt(TEXT)]),
+    // This header decrypts to the same noise under every key. Random noise could look like text.
+    (encrypt) => Buffer.concat([encrypt(DEK).subarray(0, DEK.length), encrypt(TEXT)]),
     {},
     /^exit 1.*probably has a header.*column sha256/,
   ],
