@@ -48,6 +48,7 @@ export const shared: ViteUserConfig = {
     setupFiles: [
       fileURLToPath(COSTLY_CRYPTO),
       'test/support/runner/extra-certificates.ts',
+      'test/support/runner/file-setup.ts',
       'test/support/runner/property-seed.ts',
     ],
     unstubEnvs: true,

@@ -17,6 +17,14 @@ const IN_ONE_PROCESS = [
   'cli/{bad-input,bad-plan,check-decisions,inventory-files}',
   '{conformance/kms,integration/migration/contracts,library/faulty-adapter,stored/release-c665038d}',
   'unit/{adapters/kms/create-key,adapters/yubihsm/actions/{clear-keys,wrapping},plan/{package-names,workbooks}}',
+  'cli/{approval,chosen-keys,devices-test,edited-migration,hsm-backup,judged-certificates}',
+  'cli/{key-versions,kms-screens,labels-in-file-names,late-corrections,named-playbook,own-rollover,pages-for-signers}',
+  'cli/{rollback,safe-next,shared-names,starter-pairs,taken-names,unlisted-needs,usage-limits,way-back,written-files}',
+  'gate/{grounds,out-of-service}',
+  'integration/**/{failing-reads,layouts,luna-to-fips-cluster,reencryption-devices,tried-files}',
+  '{library/migration,property/listed-data,sequences/dead-ends}',
+  'recovery/{failing-reads,kms-rollback,kms-rotated-proof,lost-target,rollback}',
+  'stored/{conversion,release-{20f977f8,5f26468d,853354b1,97c406a7,b476b39f}}',
 ].map((names) => `test/${names}.long.test.ts`);
 
 const oneProcess: ViteUserConfig['test'] = {

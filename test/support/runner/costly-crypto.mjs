@@ -24,8 +24,6 @@ import { isMainThread } from 'node:worker_threads';
 const KEYS_OF_PROCESS = 24;
 const COMMANDS = 10;
 const FOLDER = tmpdir();
-/** Two folders with the same key pair are one device, so tests that run at the same time need different keys. */
-const WORKER = process.env.VITEST_POOL_ID ?? '0';
 /** A process may run this file several times, but only the first time may replace the functions. */
 const REPLACED = Symbol.for('keyferry.costly-crypto');
 const command = new URL(import.meta.url).searchParams.get('command');
@@ -93,7 +91,7 @@ function pairOf(number, bits, e) {
 }
 
 function storedPrime(number, bits, e) {
-  const path = join(FOLDER, `prime-${WORKER}-${bits}-${e}-${number}`);
+  const path = join(FOLDER, `prime-${bits}-${e}-${number}`);
   try {
     return BigInt(readFileSync(path, 'latin1'));
   } catch {

@@ -7,14 +7,16 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import path from 'node:path';
 
-const folder = process.env.KEYFERRY_TEST_LOCKS;
+const firstFolder = process.env.KEYFERRY_TEST_LOCKS;
+/** In a worker of the test runner, each file sets the variable again (file-setup.ts). */
+const folder = () => process.env.KEYFERRY_TEST_LOCKS ?? firstFolder;
 
 function redirect(module, name) {
   const original = module[name];
-  module[name] = (...args) => (args[0] === '/run/lock' ? original(folder, ...args.slice(1)) : original(...args));
+  module[name] = (...args) => (args[0] === '/run/lock' ? original(folder(), ...args.slice(1)) : original(...args));
 }
 
-if (folder !== undefined) {
+if (firstFolder !== undefined) {
   redirect(fs, 'statSync');
   redirect(fs, 'readdirSync');
   redirect(path, 'join');
