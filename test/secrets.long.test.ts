@@ -55,8 +55,8 @@ const PLAYBOOK = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.ya
 /** The trace lies in the folder of the test, so every search covers it. */
 const TRACE = ['--trace', 'trace.jsonl'];
 
-/** All commands of a migration night, from the plan to the report. */
-async function aNight(fixture: CanaryFixture, common: readonly string[], plan: string): Promise<void> {
+/** Runs the commands of a migration night. Without `isWhole`, it runs only the plan and the move. */
+async function aNight(fixture: CanaryFixture, common: readonly string[], plan: string, isWhole = true): Promise<void> {
   const commands = [
     ['devices'],
     ['keys', 'classic'],
@@ -68,7 +68,7 @@ async function aNight(fixture: CanaryFixture, common: readonly string[], plan: s
     ['report', '--format', 'csv'],
     ['report', '--format', 'json'],
   ];
-  for (const command of commands) {
+  for (const command of commands.filter(([name]) => isWhole || name === 'plan' || name === 'run')) {
     const { code, stderr } = await fixture.run([...command, ...common]);
     expect([command[0], code, code === 0 ? '' : stderr]).toEqual([command[0], 0, '']);
   }
@@ -222,7 +222,7 @@ describe('with SoftHSM', () => {
     async (way, pin) => {
       const before = blobs();
       const fixture = new CanaryFixture(dir, way === 'env' ? { ...hsm, SOURCE_PIN, TARGET_PIN } : hsm);
-      await aNight(fixture, prepare(way, pin.source, pin.target), `${way}.plan`);
+      await aNight(fixture, prepare(way, pin.source, pin.target), `${way}.plan`, sized(way === 'env', true));
 
       // The secrets were in use: device hosts ran, keys were wrapped, and the journal and the plan mention them.
       const hosts = fixture.commandLines.filter(({ bytes }) => Buffer.from(bytes).includes('host-main'));

@@ -18,6 +18,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { MigrationFixture, work } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const WRONG_IV = `0x${'ab'.repeat(16)}`;
@@ -37,10 +38,16 @@ async function withOneFile() {
 const newKey = (fixture: MigrationFixture) => materialsOn(fixture, 'target').get(OLD_KEY);
 const rightFiles = (fixture: MigrationFixture): string[] => filesReadBy(fixture, newKey(fixture), `${MANIFEST}.new`);
 
-test.for([
-  ['before', 4, ['--allow-plaintext']],
-  ['after', 0, ALL],
-] as const)('an IV that is corrected %s the cut-over converts the old file again', async ([, code, options]) => {
+test.for(
+  everyNth(
+    2,
+    [
+      ['before', 4, ['--allow-plaintext']],
+      ['after', 0, ALL],
+    ] as const,
+    1,
+  ),
+)('an IV that is corrected %s the cut-over converts the old file again', async ([, code, options]) => {
   const { fixture, rightIv, list } = await withOneFile();
   const original = readFile(fixture, 'data/a.bin');
   list(WRONG_IV);
@@ -110,26 +117,35 @@ test('a file that an application has written since is left to a person, whose de
   expect(rightFiles(fixture)).toEqual(['a.bin']);
 });
 
-test.for(['vault', 'kms'])('a corrected KEK keeps both old keys until the data key is right in %s', async (target) => {
-  const fixture = new SimulatedDeks('pkcs11', target);
-  await fixture.fill('kek-', 2, { isExportable: false });
-  const kek = materialsOn(fixture, 'source').get('kek-0002') ?? Buffer.of();
-  const iv = randomBytes(16);
-  const row = { path: 'a.dek', key: 'kek-0001', algorithm: 'aes-cbc-nopad', iv: `0x${iv.toString('hex')}`, sha256: '' };
-  fixture.add(row, (dataKey) => encryptKey('aes-cbc-nopad', kek, iv, dataKey));
-  fixture.describe(
-    'deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }',
-  );
-  await fixture.migrate(0, ...ALL);
-  expect(await fixture.opened()).not.toEqual(fixture.dataKeys);
-  editFile(fixture, 'deks.csv', 'kek-0001', 'kek-0002');
-  expect(await screenOf(fixture, 'check')).toContain('2 of 2 objects');
-  expect(work(await fixture.migrate(4, '--allow-plaintext'))).toEqual({ deks: 1 });
-  expect(await screenOf(fixture, 'check')).toContain('2 of 2 objects');
-  await fixture.migrate(0, '--cut-over');
-  expect(await fixture.opened()).toEqual(fixture.dataKeys);
-  expect(fixture.leaks()).toEqual([]);
-});
+test.for(everyNth(2, ['vault', 'kms']))(
+  'a corrected KEK keeps both old keys until the data key is right in %s',
+  async (target) => {
+    const fixture = new SimulatedDeks('pkcs11', target);
+    await fixture.fill('kek-', 2, { isExportable: false });
+    const kek = materialsOn(fixture, 'source').get('kek-0002') ?? Buffer.of();
+    const iv = randomBytes(16);
+    const row = {
+      path: 'a.dek',
+      key: 'kek-0001',
+      algorithm: 'aes-cbc-nopad',
+      iv: `0x${iv.toString('hex')}`,
+      sha256: '',
+    };
+    fixture.add(row, (dataKey) => encryptKey('aes-cbc-nopad', kek, iv, dataKey));
+    fixture.describe(
+      'deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }',
+    );
+    await fixture.migrate(0, ...ALL);
+    expect(await fixture.opened()).not.toEqual(fixture.dataKeys);
+    editFile(fixture, 'deks.csv', 'kek-0001', 'kek-0002');
+    expect(await screenOf(fixture, 'check')).toContain('2 of 2 objects');
+    expect(work(await fixture.migrate(4, '--allow-plaintext'))).toEqual({ deks: 1 });
+    expect(await screenOf(fixture, 'check')).toContain('2 of 2 objects');
+    await fixture.migrate(0, '--cut-over');
+    expect(await fixture.opened()).toEqual(fixture.dataKeys);
+    expect(fixture.leaks()).toEqual([]);
+  },
+);
 
 test('a digest counts in the new manifest, and after a later migration has begun', async () => {
   const { fixture, rightIv, list } = await withOneFile();

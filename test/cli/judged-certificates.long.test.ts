@@ -15,6 +15,7 @@ import {
   waits,
   work,
 } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const [REAL, NAMESAKE, PARTNER] = [new Authority('Real CA'), new Authority('Real CA'), new Authority('Partner, Inc.')];
 const ROOT = REAL.root();
@@ -41,11 +42,17 @@ async function reasonIn(fixture: MigrationFixture): Promise<string | undefined> 
 }
 
 describe.each(['in a file', 'on the device'])('a certificate %s', (place) => {
-  test.each([
-    ['issuer:partner-inc', PARTNER, {}, 'has the issuer'],
-    ['issuer-key', NAMESAKE, {}, 'is not signed with the key that signed the old one'],
-    ['validity', REAL, days(200, 500), 'is not valid before'],
-  ])('waits for allow_changed: %s', async (name, authority, parts, reason) => {
+  test.each(
+    everyNth(
+      2,
+      [
+        ['issuer:partner-inc', PARTNER, {}, 'has the issuer'],
+        ['issuer-key', NAMESAKE, {}, 'is not signed with the key that signed the old one'],
+        ['validity', REAL, days(200, 500), 'is not valid before'],
+      ],
+      Number(place === 'in a file'),
+    ),
+  )('waits for allow_changed: %s', async (name, authority, parts, reason) => {
     const fixture = await requested();
     const certificate = authority.issue('web', successorOf(fixture, 'web'), parts);
     if (place === 'in a file') fixture.write('certificates/web.pem', `${certificate}`);
@@ -78,19 +85,26 @@ test('an expired issuer keeps the key until its renewed certificate is in the fi
   await fixture.migrate(0);
 });
 
-test.each(['pkcs11', 'yubihsm', 'vault', 'kms'])('each valid certificate needs a new one on %s', async (target) => {
-  const renewed = REAL.issue('web', WEB.publicKey, days(-90, 5));
-  const expired = PARTNER.issue('former', WEB.publicKey, days(-90, -5));
-  const fixture = await withWeb([OLD, renewed, expired, PARTNER.issue('web', WEB.publicKey, days(-9, 90))], { target });
-  expect((await fixture.migrate(4)).stages[0]?.notes.join()).toMatch(/needs a further certificate .* from "CN=Partner/);
-  fixture.write('certificates/a.pem', `${REAL.issue('web', successorOf(fixture, 'web'))}`);
-  fixture.write('certificates/b.pem', `${PARTNER.issue('web', successorOf(fixture, 'web'))}`);
-  const forgotten = MigrationFixture.copyOf(fixture.dir);
-  await fixture.migrate(0);
-  rmSync(join(forgotten.dir, 'certificates/b.pem'));
-  await forgotten.migrate(4);
-  expect(await reasonIn(forgotten)).toMatch(/^nothing on target replaces .* from "CN=Partner/);
-});
+test.each(everyNth(3, ['pkcs11', 'yubihsm', 'vault', 'kms']))(
+  'each valid certificate needs a new one on %s',
+  async (target) => {
+    const renewed = REAL.issue('web', WEB.publicKey, days(-90, 5));
+    const expired = PARTNER.issue('former', WEB.publicKey, days(-90, -5));
+    const fixture = await withWeb([OLD, renewed, expired, PARTNER.issue('web', WEB.publicKey, days(-9, 90))], {
+      target,
+    });
+    expect((await fixture.migrate(4)).stages[0]?.notes.join()).toMatch(
+      /needs a further certificate .* from "CN=Partner/,
+    );
+    fixture.write('certificates/a.pem', `${REAL.issue('web', successorOf(fixture, 'web'))}`);
+    fixture.write('certificates/b.pem', `${PARTNER.issue('web', successorOf(fixture, 'web'))}`);
+    const forgotten = MigrationFixture.copyOf(fixture.dir);
+    await fixture.migrate(0);
+    rmSync(join(forgotten.dir, 'certificates/b.pem'));
+    await forgotten.migrate(4);
+    expect(await reasonIn(forgotten)).toMatch(/^nothing on target replaces .* from "CN=Partner/);
+  },
+);
 
 test('a chain in PKCS#7 with indefinite lengths is stored, although its CA is on the device too', async () => {
   const fixture = await requested();

@@ -18,6 +18,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { simulated } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const INPUTS = 'inputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';
@@ -33,17 +34,20 @@ async function moveKek(fixture: SimulatedDeks): Promise<string[]> {
   return JSON.parse(stdout).runs.map(({ run }: { run: string }) => run);
 }
 
-test.for(['kms', 'vault'])('a rollback keeps a KEK in %s until its cut-over is rolled back', async (target) => {
-  const fixture = new SimulatedDeks('pkcs11', target);
-  const [move = '', rewrap = '', cutOver = ''] = await moveKek(fixture);
-  expect(await screenOf(fixture, 'rollback', move, '--yes')).toMatch(
-    new RegExp(`a.dek is encrypted with the copy.*rollback ${cutOver}`),
-  );
-  expect(await fixture.opened()).toEqual(fixture.dataKeys);
-  for (const run of [cutOver, rewrap, move]) await fixture.json(0, 'rollback', run, '--yes');
-});
+test.for(everyNth(2, ['kms', 'vault']))(
+  'a rollback keeps a KEK in %s until its cut-over is rolled back',
+  async (target) => {
+    const fixture = new SimulatedDeks('pkcs11', target);
+    const [move = '', rewrap = '', cutOver = ''] = await moveKek(fixture);
+    expect(await screenOf(fixture, 'rollback', move, '--yes')).toMatch(
+      new RegExp(`a.dek is encrypted with the copy.*rollback ${cutOver}`),
+    );
+    expect(await fixture.opened()).toEqual(fixture.dataKeys);
+    for (const run of [cutOver, rewrap, move]) await fixture.json(0, 'rollback', run, '--yes');
+  },
+);
 
-test.for(['kms', 'vault'])(
+test.for(everyNth(2, ['kms', 'vault'], 1))(
   'a rollback keeps a KEK in %s although the record of its file is deleted',
   async (target) => {
     const fixture = new SimulatedDeks('pkcs11', target);

@@ -7,6 +7,7 @@ import { runCli } from '../support/cli/cli-in-process.ts';
 import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const PLAIN = ['-i', 'prefix=', '-i', 'elsewhere=no other data, says Anna Berg', '--yes'];
 const CONSENT = ['-i', 'allow_lost=wrap,unwrap,sign,verify', '-i', 'elsewhere=nothing'];
@@ -88,7 +89,9 @@ describe.each(CHANGES)('%s', (name, reason, change) => {
     });
   });
 
-  test('keeps the key of a run that is signed already', async () => {
+  // In CI, the test above has every change.
+  const define = everyNth(4, CHANGES).some(([each]) => each === name) ? test : soakTest;
+  define('keeps the key of a run that is signed already', async () => {
     const fixture = await signed();
     change(fixture);
     const { stdout, stderr } = await fixture.keyferry('resume');

@@ -14,6 +14,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
 import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const BOTH = ['a.bin', 'b.bin'];
 const WHOLE = ['--allow-plaintext', '--cut-over'];
@@ -98,7 +99,7 @@ describe('a project that is copied or moved', () => {
     });
   });
 
-  test.each(['reencrypt', 'commit'])('with a run that was killed in file.%s', async (action) => {
+  test.each(everyNth(2, ['reencrypt', 'commit'], 1))('with a run that was killed in file.%s', async (action) => {
     const original = await replaced();
     await kill(original, action, ...WHOLE);
     await inCopy(original, async (project) => void (await project.json(0, 'cancel', '--yes')));
@@ -191,10 +192,12 @@ describe('a copy', () => {
     });
   });
 
-  test.each([
-    ['a row', (copy: MigrationFixture) => copy.write(MANIFEST, 'path,key\n')],
-    ['its manifest', (copy: MigrationFixture) => rmSync(join(copy.dir, MANIFEST))],
-  ])('that has lost %s rolls back its own files', async (_, lose) => {
+  test.each(
+    everyNth(2, [
+      ['a row', (copy: MigrationFixture) => copy.write(MANIFEST, 'path,key\n')],
+      ['its manifest', (copy: MigrationFixture) => rmSync(join(copy.dir, MANIFEST))],
+    ]),
+  )('that has lost %s rolls back its own files', async (_, lose) => {
     const original = await replaced();
     const run = await reencrypt(original);
     await inCopy(original, async (copy) => {

@@ -7,6 +7,7 @@ import { claimDevices } from '../../src/journal/device-claims.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, type Said } from '../support/cli/cli-in-process.ts';
 import { fixtureAt, openDevices } from '../support/engine/engine-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const ROUTES = {
@@ -91,7 +92,7 @@ const runOf = (route: Route, ...more: readonly string[]): readonly string[] => [
 
 const errorOf = ({ stderr }: Said) => JSON.parse(stderr.trimEnd().split('\n').at(-1) ?? '').error;
 
-describe.each(Object.entries(ROUTES) as [Route, string][])(
+describe.each(everyNth(2, Object.entries(ROUTES) as [Route, string][]))(
   'two runs of %s from one state directory',
   (route, target) => {
     test('never overlap: one moves the keys, and the other is refused with the name of the first', async () => {
@@ -226,18 +227,21 @@ test('two runs that cannot see each other report each key that appears twice', a
 });
 
 describe.each(['home', 'another home'])('a killed run, after a run from %s has moved its keys,', (home) => {
-  test.each(['resume', 'cancel'])('counts no key of the other run after %s', async (command) => {
-    const operator = await anOperator();
-    // The first key is the canary, and the first batch has one key.
-    await operator.kill('home', runOf(MAIN), 3);
-    const second = await operator.keyferry(home, runOf(MAIN));
-    expect(second).toMatchObject({ code: 0, json: { state: 'done' } });
-    const runs = await operator.keyferry('home', ['runs']);
-    const killed = (runs.json.runs as { run: string }[]).map(({ run }) => run).sort()[0] ?? '';
-    const first = await operator.keyferry('home', [command, killed, ...(command === 'cancel' ? ['--yes'] : [])]);
-    const counts = [first, second].map(({ json }) => json.summary as { migrated: number; needsAttention: number });
-    expect(counts.map(({ needsAttention }) => needsAttention)).toEqual([0, 0]);
-    expect(counts.reduce((sum, { migrated }) => sum + migrated, 0)).toBe(COUNT);
-    expect(await operator.labels('cluster')).toHaveLength(COUNT);
-  });
+  test.each(everyNth(2, ['resume', 'cancel'], Number(home === 'home')))(
+    'counts no key of the other run after %s',
+    async (command) => {
+      const operator = await anOperator();
+      // The first key is the canary, and the first batch has one key.
+      await operator.kill('home', runOf(MAIN), 3);
+      const second = await operator.keyferry(home, runOf(MAIN));
+      expect(second).toMatchObject({ code: 0, json: { state: 'done' } });
+      const runs = await operator.keyferry('home', ['runs']);
+      const killed = (runs.json.runs as { run: string }[]).map(({ run }) => run).sort()[0] ?? '';
+      const first = await operator.keyferry('home', [command, killed, ...(command === 'cancel' ? ['--yes'] : [])]);
+      const counts = [first, second].map(({ json }) => json.summary as { migrated: number; needsAttention: number });
+      expect(counts.map(({ needsAttention }) => needsAttention)).toEqual([0, 0]);
+      expect(counts.reduce((sum, { migrated }) => sum + migrated, 0)).toBe(COUNT);
+      expect(await operator.labels('cluster')).toHaveLength(COUNT);
+    },
+  );
 });

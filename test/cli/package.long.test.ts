@@ -118,7 +118,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
   // The signals come from a hook in the modules of the checkout. The adapter imports the installed copy of keyferry.
   const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
     startCli([...args, '--json'], { cwd: fixture, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
-  const count = sized(60, 200);
+  const count = sized(20, 200);
   await keyferry(['simulator', 'fill', 'source', '--count', String(count), '--nonextractable-share', '0']);
   let command = ['run', 'to-hsm', '--yes'];
   const kills = [
@@ -128,7 +128,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
     [30, 5],
     [40, 9],
   ] as const;
-  for (const [nth, afterMs] of kills.slice(0, sized(3, 5))) {
+  for (const [nth, afterMs] of kills.slice(0, sized(2, 5))) {
     const kill = { signal: 'SIGKILL', kind: 'intent', action: 'unwrap-key', nth, afterMs, isStored: true } as const;
     expect((await keyferry(command, [kill])).signal).toBe('SIGKILL');
     command = ['resume'];

@@ -18,7 +18,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { type MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth, sized } from '../support/runner/sizes.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const LISTED_AGAIN = `data: ${MANIFEST}.new\n${STATED}`;
@@ -40,10 +40,16 @@ const versionsOfA = (fixture: MigrationFixture): Record<string, string> =>
       .map((name) => [name, readFile(fixture, `data/${name}`).toString('hex')]),
   );
 
-test.for([
-  ['the same', []],
-  ['another', ['--home', 'second-home']],
-] as const)('with %s state directory, the key stays until its files have left it', async ([, home]) => {
+test.for(
+  everyNth(
+    2,
+    [
+      ['the same', []],
+      ['another', ['--home', 'second-home']],
+    ] as const,
+    1,
+  ),
+)('with %s state directory, the key stays until its files have left it', async ([, home]) => {
   const fixture = await migratedOnce();
   const before = versionsOfA(fixture);
   const second = [...addSecondMigration(fixture, LISTED_AGAIN), ...home];
@@ -122,7 +128,7 @@ test('a kill at any change of a file loses no version of it', async () => {
   const all = await filmed(fixture, () => fixture.migrate(4, ...second, '--allow-plaintext'));
   const images = all.filter(({ name }) => name.includes('a.bin'));
   expect(images.length).toBeGreaterThan(6);
-  for (const image of sized(everyNth(3, images), images)) {
+  for (const image of everyNth(5, images)) {
     restore(fixture, image);
     await fixture.migrate(0, ...second, ...ALL);
     expect([image.name, readByThird(fixture)]).toEqual([image.name, ['a.bin']]);
@@ -136,18 +142,21 @@ test('a kill at any change of a file loses no version of it', async () => {
   }
 });
 
-test.for(['vault', 'pkcs11'])('a data key goes on from its successor on a device of the kind %s', async (middle) => {
-  const fixture = new SimulatedDeks('vault', middle);
-  fixture.fillVault(1);
-  fixture.describe(`deks: deks.csv\n${STATED}`);
-  await fixture.migrate(0, ...ALL);
-  const second = addSecondMigration(fixture, `deks: deks.csv.new\n${STATED}`, 'vault');
-  await fixture.migrate(3, ...second, '--cut-over');
-  expect(work(await fixture.migrate(0, ...second, ...ALL))).toEqual({ deks: 1, 'cut-over': 1 });
-  const { plaintext } = fixture.vault('third', 'decrypt/payments', { ciphertext: fixture.read('v1.key').toString() });
-  expect(plaintext).toEqual(fixture.dataKeys.get('v1.key')?.toString('base64'));
-  expect(fixture.leaks()).toEqual([]);
-});
+test.for(everyNth(2, ['vault', 'pkcs11']))(
+  'a data key goes on from its successor on a device of the kind %s',
+  async (middle) => {
+    const fixture = new SimulatedDeks('vault', middle);
+    fixture.fillVault(1);
+    fixture.describe(`deks: deks.csv\n${STATED}`);
+    await fixture.migrate(0, ...ALL);
+    const second = addSecondMigration(fixture, `deks: deks.csv.new\n${STATED}`, 'vault');
+    await fixture.migrate(3, ...second, '--cut-over');
+    expect(work(await fixture.migrate(0, ...second, ...ALL))).toEqual({ deks: 1, 'cut-over': 1 });
+    const { plaintext } = fixture.vault('third', 'decrypt/payments', { ciphertext: fixture.read('v1.key').toString() });
+    expect(plaintext).toEqual(fixture.dataKeys.get('v1.key')?.toString('base64'));
+    expect(fixture.leaks()).toEqual([]);
+  },
+);
 
 test('a file needs its key until it has left both manifests', async () => {
   const fixture = await migratedOnce();

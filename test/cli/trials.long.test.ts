@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const PIN = 'pin-of-trials';
@@ -74,7 +75,7 @@ describe('the trials of a plan', () => {
     const { cwd, env, onSource, tokenFiles } = twoTokens();
     onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');
     const before = tokenFiles();
-    for (const call of ['C_GenerateKeyPair', 'C_WrapKey', 'C_UnwrapKey']) {
+    for (const call of everyNth(3, ['C_GenerateKeyPair', 'C_WrapKey', 'C_UnwrapKey'], 2)) {
       const NODE_OPTIONS = `--import ${new URL(`../support/cli/kill-in-trial.mjs?after=${call}`, import.meta.url)}`;
       const { signal } = await startCli(PLAN, { cwd, env: { ...env, NODE_OPTIONS } }).result;
       expect([signal, tokenFiles()], call).toEqual(['SIGKILL', before]);

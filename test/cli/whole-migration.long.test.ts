@@ -3,4 +3,4 @@ import { playWholeMigration } from '../support/migration/whole-migration.ts';
 import { sized } from '../support/runner/sizes.ts';
 
 test('all screens and pages tell the same about a whole migration', () =>
-  playWholeMigration(sized({ keys: 40, staying: 5 }, { keys: 800, staying: 90 })));
+  playWholeMigration(sized({ keys: 16, staying: 2 }, { keys: 800, staying: 90 })));

@@ -13,7 +13,7 @@ import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
 import { filmed, imageSampler, restore } from '../support/engine/crash-images.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 import {
   aSigner,
   asAdministrator,
@@ -555,7 +555,7 @@ describe('a kill at every write', () => {
     oneByOne(fixture, STEP_2);
     const images = await filmed(fixture, () => fixture.retire(0, 2));
     expect(images.length).toBeGreaterThan(5);
-    for (const image of sized(imageSampler()(images), images)) {
+    for (const image of sized(everyNth(3, imageSampler()(images)), images)) {
       restore(fixture, image);
       await fixture.retire(0, 2);
       await asApplication(fixture, (application) => sign(application, OTHER_ID));
@@ -568,7 +568,7 @@ describe('a kill at every write', () => {
     oneByOne(fixture, STEP_2);
     const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';
     const images = await filmed(fixture, () => fixture.json(0, 'rollback', run, '--yes'));
-    for (const image of sized(imageSampler()(images), images)) {
+    for (const image of sized(everyNth(3, imageSampler()(images)), images)) {
       restore(fixture, image);
       await fixture.keyferry('rollback', run, '--yes');
       expect(await standingOf(fixture), image.name).toMatchObject({ statedUnused: 0, working: 2 });
@@ -581,7 +581,7 @@ describe('a kill at every write', () => {
     await fixture.retire(4, 3, '--skip-wait');
     await fixture.sign();
     const images = await filmed(fixture, () => fixture.retire(0, 3));
-    for (const image of sized(imageSampler()(images), images)) {
+    for (const image of sized(everyNth(3, imageSampler()(images)), images)) {
       restore(fixture, image);
       await fixture.retire(0, 3);
       expect([await oldKeys(fixture), await standingOf(fixture)], image.name).toMatchObject([[], { destroyed: 2 }]);

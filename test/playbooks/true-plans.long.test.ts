@@ -8,20 +8,24 @@ import { tracesIn } from '../support/engine/run-end.ts';
 import { snapshotOf, surprises } from '../support/playbooks/planned-effects.ts';
 import { PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
 import { PLAYBOOK_RUNS, RUNS_ON_KMS, RUNS_ON_VAULT, RUNS_ON_YUBIHSM } from '../support/playbooks/playbook-runs.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const RUNS = [PLAYBOOK_RUNS, RUNS_ON_KMS, RUNS_ON_VAULT, RUNS_ON_YUBIHSM].flatMap(Object.entries);
 
-test.each(RUNS)('%s does what its plan shows (%#)', async (playbook, { prepare, args = [], secrets = [] }) => {
-  const fixture = new PlaybookFixture();
-  const prepared = await prepare(fixture);
-  const command = ['run', playbook, ...(Array.isArray(prepared) ? prepared : args), ...secrets];
-  const plan = JSON.parse((await fixture.keyferry(...command, '--dry-run', '--json')).stdout);
-  const before = await snapshotOf(fixture, plan);
-  const { code, stdout } = await fixture.finish([...command, '--yes'], secrets);
-  expect(code).toBe(0);
-  expect(stdout).not.toContain('that the playbook has not deleted');
-  expect(await surprises(fixture, { plan, before })).toEqual([]);
-});
+test.each(everyNth(3, RUNS))(
+  '%s does what its plan shows (%#)',
+  async (playbook, { prepare, args = [], secrets = [] }) => {
+    const fixture = new PlaybookFixture();
+    const prepared = await prepare(fixture);
+    const command = ['run', playbook, ...(Array.isArray(prepared) ? prepared : args), ...secrets];
+    const plan = JSON.parse((await fixture.keyferry(...command, '--dry-run', '--json')).stdout);
+    const before = await snapshotOf(fixture, plan);
+    const { code, stdout } = await fixture.finish([...command, '--yes'], secrets);
+    expect(code).toBe(0);
+    expect(stdout).not.toContain('that the playbook has not deleted');
+    expect(await surprises(fixture, { plan, before })).toEqual([]);
+  },
+);
 
 const MAIN = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
 const KEYS = ['key', 'steps.pair.public_key', 'steps.pair.private_key', 'steps.wrapper.key', 'steps.arrived.key'].map(
@@ -47,36 +51,39 @@ function* mutants() {
   }
 }
 
-test.each([...mutants()])('%s: it is refused, fails without harm, or follows its plan', async (_how, playbook) => {
-  const fixture = new PlaybookFixture();
-  // The canary would stop most mutants before they reach a key.
-  fixture.write('mutant.yaml', stringify({ ...playbook, canary: undefined }));
-  const validated = await fixture.keyferry('validate', 'mutant.yaml');
-  if (validated.code === 2) return expect(validated.stdout).toMatch(/mutant\.yaml:\d+:\d+/);
-  await PLAYBOOK_RUNS['classic-to-cloudhsm.yaml']?.prepare(fixture);
-  const planned = await fixture.keyferry('plan', 'mutant.yaml', '--json');
-  // A device refuses the key of another device.
-  if (planned.stdout === '') return expect(validated.stdout).toContain('but this step runs on');
-  const plan = JSON.parse(planned.stdout);
-  const before = await snapshotOf(fixture, plan);
-  const { code } = await fixture.keyferry('run', 'mutant.yaml', '--yes');
-  expect(code).not.toBe(70);
-  // A run that has stopped keeps its wrapping keys until it is resumed or cancelled.
-  if (code !== 0) await fixture.keyferry('cancel', '--yes');
-  expect(await surprises(fixture, { plan, before, isComplete: code === 0 })).toEqual([]);
+test.each(everyNth(3, [...mutants()]))(
+  '%s: it is refused, fails without harm, or follows its plan',
+  async (_how, playbook) => {
+    const fixture = new PlaybookFixture();
+    // The canary would stop most mutants before they reach a key.
+    fixture.write('mutant.yaml', stringify({ ...playbook, canary: undefined }));
+    const validated = await fixture.keyferry('validate', 'mutant.yaml');
+    if (validated.code === 2) return expect(validated.stdout).toMatch(/mutant\.yaml:\d+:\d+/);
+    await PLAYBOOK_RUNS['classic-to-cloudhsm.yaml']?.prepare(fixture);
+    const planned = await fixture.keyferry('plan', 'mutant.yaml', '--json');
+    // A device refuses the key of another device.
+    if (planned.stdout === '') return expect(validated.stdout).toContain('but this step runs on');
+    const plan = JSON.parse(planned.stdout);
+    const before = await snapshotOf(fixture, plan);
+    const { code } = await fixture.keyferry('run', 'mutant.yaml', '--yes');
+    expect(code).not.toBe(70);
+    // A run that has stopped keeps its wrapping keys until it is resumed or cancelled.
+    if (code !== 0) await fixture.keyferry('cancel', '--yes');
+    expect(await surprises(fixture, { plan, before, isComplete: code === 0 })).toEqual([]);
 
-  const traces = await tracesIn(fixture);
-  const printsOf = (label: string) =>
-    traces.filter(({ name }) => name.includes(` ${label},`)).map(({ print }) => print);
-  const rows = (await fixture.keyferry('report', '--format', 'csv')).stdout.split('\n');
-  const compared = Object.values(
-    playbook.each.find((step: { do: string }) => step.do === 'verify.same-key')?.with ?? {},
-  );
-  for (const { label } of plan.items) {
-    const [print] = printsOf(label);
-    expect(print).toBeDefined();
-    if (!rows.some((row) => row.includes(label) && row.includes(',strong,same'))) continue;
-    expect(compared).toEqual([KEYS[0], KEYS[4]]);
-    expect(printsOf(label)).toEqual([print, print]);
-  }
-});
+    const traces = await tracesIn(fixture);
+    const printsOf = (label: string) =>
+      traces.filter(({ name }) => name.includes(` ${label},`)).map(({ print }) => print);
+    const rows = (await fixture.keyferry('report', '--format', 'csv')).stdout.split('\n');
+    const compared = Object.values(
+      playbook.each.find((step: { do: string }) => step.do === 'verify.same-key')?.with ?? {},
+    );
+    for (const { label } of plan.items) {
+      const [print] = printsOf(label);
+      expect(print).toBeDefined();
+      if (!rows.some((row) => row.includes(label) && row.includes(',strong,same'))) continue;
+      expect(compared).toEqual([KEYS[0], KEYS[4]]);
+      expect(printsOf(label)).toEqual([print, print]);
+    }
+  },
+);

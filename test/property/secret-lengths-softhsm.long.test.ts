@@ -14,7 +14,7 @@ import { keysInKms } from '../support/kms/kms-route-oracle.ts';
 import { aSecret, write } from '../support/modules/object-kinds.ts';
 import { CK, CLASS, KEY, PlainModule } from '../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 import { folderOfFile } from '../support/runner/test-folders.ts';
 
 /** The limits of AES key wrap, of HMAC blocks, of the services, and of RSA-OAEP with 2048 and 3072 bits. */
@@ -128,7 +128,8 @@ test('from one HSM to another, and from there to Vault, although SoftHSM does no
   expectSame(inFolder(name, '.b64', fromBase64), new Map([...first.blocked, ...blocked]), arrives);
 });
 
-test('from a Classic partition to a cluster', async () => {
+// In CI, the test above moves the keys between two HSMs.
+soakTest('from a Classic partition to a cluster', async () => {
   const devices = { classic: hsm('old', 'luna-classic'), cluster: hsm('cluster', 'cloudhsm') };
   const { blocked } = await run('classic-to-cloudhsm', devices);
   expectSame(onToken('cluster'), blocked, (length) => length <= 214);
@@ -152,7 +153,8 @@ function farDevices(parcel: object): string {
   return file;
 }
 
-test('in a backup for custodians', async () => {
+// In CI, the test above carries the keys in a folder.
+soakTest('in a backup for custodians', async () => {
   const parcel = folder('backup');
   writeFileSync(join(parcel.path, 'to.pem'), RECEIVER_PEM);
   const inputs = { custodians: true, fingerprint: sha256(receiver.publicKey.export({ type: 'spki', format: 'der' })) };
@@ -171,7 +173,8 @@ test('in packages for Vault', async () => {
   expectSame(inFolder(name, '.b64', fromBase64), blocked, fitsVault);
 });
 
-test('in packages for Google Cloud', async () => {
+// In CI, the test above writes packages.
+soakTest('in packages for Google Cloud', async () => {
   const { name, blocked } = await packFor('google', 'projects/p/locations/l/keyRings/r/importJobs/j', 'old');
   const arrived = inFolder(name, '.wrapped', (file) => file);
   expectSame(arrived, blocked, (length) => [32, 48, 64].includes(length));

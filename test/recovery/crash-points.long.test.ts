@@ -13,7 +13,7 @@ import { expectMigrated, expectMoved } from '../support/engine/engine-end-state.
 import { type Fixture, keysOn, newFixture, restoreHome } from '../support/engine/engine-fixture.ts';
 import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine/engine-harness.ts';
 import { runOn } from '../support/engine/engine-runs.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 
 /** One in this many states of the state directory is combined with later states of the devices. */
 const OLD_JOURNAL_EVERY = sized(3, 1);
@@ -89,11 +89,17 @@ const withTransitKey = (): string =>
     .replaceAll('rsa-oaep-sha256', 'rsa-oaep-sha1');
 
 describe('a run whose journal has lost its newest entries', () => {
-  it.each([
-    ['wrapping keys', asItIs],
-    ['wrapping keys whose ids are set in the playbook', withIds],
-    ['a transit key', withTransitKey],
-  ])('finishes with every key once and nothing left over, on a route with %s', async (_, edit) => {
+  it.each(
+    everyNth(
+      2,
+      [
+        ['wrapping keys', asItIs],
+        ['wrapping keys whose ids are set in the playbook', withIds],
+        ['a transit key', withTransitKey],
+      ],
+      1,
+    ),
+  )('finishes with every key once and nothing left over, on a route with %s', async (_, edit) => {
     const fixture = await newFixture({ count: 3 });
     const before = keysOn(fixture, 'classic');
     const { images, tuning } = camera(fixture);
@@ -134,7 +140,7 @@ describe('a run that is refused and stopped while it cleans up', () => {
     const defects = { cluster: { defects: ['unwrapped-extractable'] } };
     const whole = await run(fixture, { tuning, devices: defects });
     expect(whole).toMatchObject({ state: 'failed', error: { code: 'canary-failed' } });
-    for (const image of images.filter((_, index) => index % 3 === 0)) {
+    for (const image of images.filter((_, index) => index % sized(9, 3) === 0)) {
       const result = await takeUp(image.fixture, whole.run, { devices: defects });
       if (result === null) continue;
       expect(result, image.name).toMatchObject({
@@ -153,7 +159,7 @@ describe('a journal that cannot be written any more', () => {
   it.each(['before-commit', 'after-commit'] as const)(
     'at any write (%s) stops the run: no device is changed without an intent, and a resume finishes',
     async (at) => {
-      for (let nth = 2; ; nth += 6) {
+      for (let nth = 2; ; nth += sized(12, 6)) {
         const fixture = await newFixture({ count: 3 });
         const before = keysOn(fixture, 'classic');
         const calls: string[] = [];

@@ -2,7 +2,7 @@
  * Kills every playbook at each write of its journal and at each change of a file, and finishes it with `resume`.
  * Afterwards, the devices, the files and the run's report must be the same as after a run without a kill: no key is
  * lost or exists twice, and no objects of the run are left. The test fails for a playbook that has no row here.
- * CI takes a sample that has every playbook and every kind of write. The soak tests take every write.
+ * CI takes a sample that has every action and every kind of write. The soak tests take every write.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -61,7 +61,21 @@ const RUNS = Object.entries({
   Object.entries(runs).map(([playbook, run]) => [playbook + where, playbook, run] as const),
 );
 
-describe.each(RUNS)('%s', (_name, playbook, { prepare, args = [], secrets = [] }) => {
+/** Each change that these runs make is also made by another run, on a device of the same kind. */
+const ONLY_IN_SOAK = [
+  'cloudhsm-to-kms',
+  'handover-4-close',
+  'handover-5-accept',
+  'handover-7-answer',
+  'hsm-restore',
+  'hsm-restore-objects',
+  'kms-reimport',
+  'to-hsm',
+  'to-kms',
+].map((name) => `${name}.yaml`);
+const CHOSEN_RUNS = RUNS.filter(([name]) => sized(!ONLY_IN_SOAK.includes(name), true));
+
+describe.each(CHOSEN_RUNS)('%s', (_name, playbook, { prepare, args = [], secrets = [] }) => {
   it('ends with the same result as without a kill, at whatever write it is killed', async () => {
     const fixture = new PlaybookFixture();
     // The stored RSA keys repeat after many resumes, and a successor must never equal its old key.
@@ -165,7 +179,7 @@ it('a cancelled rotation leaves only material that KMS uses, and its copy on the
   const seen = new Set<number>();
   const seenInReplica = new Set<number>();
   const images = await filmed(fixture, () => fixture.finish(['run', 'kms-rotate.yaml', ...ONE_BY_ONE, ...args]));
-  for (const image of everyNth(3, images)) {
+  for (const image of everyNth(5, images)) {
     restore(fixture, image);
     await fixture.keyferry('cancel', '--yes');
     const onHsm = (await fixture.keys('cluster')) as unknown as { id: string; label: string }[];
@@ -207,7 +221,7 @@ it('a rollback of re-encrypted files leaves no other files, at whatever write it
   const before = await tracesIn(fixture);
   const { run } = await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);
   const images = await filmed(fixture, () => fixture.keyferry('rollback', String(run), '--yes'));
-  for (const image of everyNth(3, images)) {
+  for (const image of everyNth(5, images)) {
     restore(fixture, image);
     await fixture.keyferry('rollback', String(run), '--yes');
     expect(await tracesIn(fixture), `killed ${image.name}`).toEqual(before);
@@ -218,7 +232,7 @@ it('a cancel undoes the commit of a file that was cut off', async () => {
   const fixture = new PlaybookFixture();
   await PLAYBOOK_RUNS['commit-data.yaml']?.prepare(fixture);
   const images = await filmed(fixture, () => fixture.finish(['run', 'commit-data.yaml', ...ONE_BY_ONE, ...COMMITTING]));
-  for (const image of everyNth(3, images)) {
+  for (const image of everyNth(5, images)) {
     restore(fixture, image);
     await fixture.keyferry('cancel', '--yes');
     const { summary } = lastJson(await fixture.keyferry('status', '--json'));

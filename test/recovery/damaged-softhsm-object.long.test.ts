@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 /** A file has its generation, and then the type, kind and value of each attribute. Numbers have eight bytes. */
@@ -46,10 +47,12 @@ function damage(files: readonly string[]): void {
 }
 
 // The number counts the outcomes up to that of the key. A move first creates wrapping keys and a canary.
-test.for([
-  ['copy', '--extractable', 7],
-  ['successor', '--sensitive', 1],
-] as const)('a resume reports a damaged %s, and its advice ends the migration', async ([, keyOptions, nth]) => {
+test.for(
+  everyNth(2, [
+    ['copy', '--extractable', 7],
+    ['successor', '--sensitive', 1],
+  ] as const),
+)('a resume reports a damaged %s, and its advice ends the migration', async ([, keyOptions, nth]) => {
   const { keyferry, tool, newFiles } = tokensWithKey(keyOptions);
   await keyferry(['migrate', '--yes'], [{ signal: 'SIGKILL', kind: 'outcome', nth }]);
   damage(newFiles());

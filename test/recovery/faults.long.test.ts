@@ -66,7 +66,7 @@ describe.each(CASES)('a fault in $call on the $role', (fault) => {
   // In CI, every call loses a reply, and the calls share the other kinds of fault.
   const turn = CASES.indexOf(fault);
 
-  it.each(['lost-reply', ...everyNth(2, ['late-reply', 'busy'] as const, turn)] as const)(
+  it.each(['lost-reply', ...everyNth(3, ['late-reply', 'busy'] as const, turn)] as const)(
     'of the kind %s does no harm: every key arrives once, and nothing is left',
     async (kind) => {
       let nth = 1;
@@ -88,7 +88,7 @@ describe.each(CASES)('a fault in $call on the $role', (fault) => {
     },
   );
 
-  it.each(everyNth(2, ['disconnect', 'late-disconnect'] as const, turn))(
+  it.each(everyNth(3, ['disconnect', 'late-disconnect'] as const, turn + 1))(
     'of the kind %s leads to a new login: every key arrives once, and nothing is left',
     async (kind) => {
       for (let nth = 1; nth <= fault.times; nth += 1) {

@@ -25,7 +25,7 @@ import {
   TARGET_PIN,
 } from '../support/modules/softhsm-migration.ts';
 import type { SeenKey } from '../support/modules/token-oracle.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 
 const RUN = ['run', 'playbook.yaml', '--yes'];
 const KILLS = sized(3, 10);
@@ -57,7 +57,8 @@ describe('a run that is killed with kill -9', () => {
   });
   afterAll(() => rmSync(softHsm.dir, { recursive: true, force: true }));
 
-  it('moves each key between simulators once, despite many kills', async () => {
+  // In CI, the next test kills such a run on SoftHSM.
+  soakTest('moves each key between simulators once, despite many kills', async () => {
     const count = sized(45, 200);
     const migration = await simulatedMigration({ count });
     folders.push(migration.dir);

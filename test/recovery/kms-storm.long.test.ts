@@ -82,13 +82,20 @@ describe.each([
 
   // In CI, only the route that has both secret keys and key pairs is killed.
   const define = route === 'cloudhsm-to-kms' ? it : soakTest;
-  define('moves many keys once, killed five times', async () => {
+  define('moves many keys once, although the run is killed again and again', async () => {
     const fixture = await newKmsFixture(route, many);
     const before = keysOn(fixture, fixture.source);
     writeKmsDevices(fixture, { faults: STORM, seed: 20261122 });
     writeKmsPlaybook(fixture, hurry);
     const run = ['run', 'playbook.yaml', '--yes'];
-    const status = await runKilling({ cwd: fixture.dir, run, home: 'home', concurrency: 32, kills: 5, seed: 20261122 });
+    const status = await runKilling({
+      cwd: fixture.dir,
+      run,
+      home: 'home',
+      concurrency: 32,
+      kills: sized(2, 5),
+      seed: 20261122,
+    });
     expect(status).toMatchObject({
       state: 'done',
       summary: { total: MANY, migrated: MANY, failed: 0, pending: 0, needsAttention: 0 },

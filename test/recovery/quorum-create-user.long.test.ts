@@ -14,6 +14,7 @@ import { intent } from '../support/cloudhsm/cluster-administration.ts';
 import { ClusterFixture } from '../support/cloudhsm/cluster-run-fixture.ts';
 import { aCeremony, type Ceremony, OfficerAtTerminal } from '../support/cloudhsm/quorum-officers.ts';
 import { PlaybookFixture, prepareQuorum } from '../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { errorOf } from '../support/secrets/canary-refusals.ts';
 
 const PASSWORD = 'correct-horse';
@@ -145,7 +146,8 @@ describe('quorum-create-user', () => {
     expect(await fixture.applied(run)).toEqual(['token']);
   });
 
-  it('continues after a crash at any moment, with another token and new signatures', async () => {
+  // In CI, crashes.long.test.ts kills this playbook.
+  soakTest('continues after a crash at any moment, with another token and new signatures', async () => {
     const ceremony = aCeremony(['officer1', 'officer2']);
     const fixture = aFixture(ceremony, ({ dir }) => join(dir, 'user.token'));
     await wantQuorum(fixture, ceremony);

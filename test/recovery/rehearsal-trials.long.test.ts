@@ -28,7 +28,7 @@ const MANY = sized(1, 50);
 /** The first trial of the seed 14 is killed at changes of a device, so its kills do not depend on speed. */
 const SEED = sized(14, 1);
 
-test.each(['hsm-to-hsm.yaml', 'classic-to-cloudhsm.yaml'])(
+test.each(everyNth(2, ['hsm-to-hsm.yaml', 'classic-to-cloudhsm.yaml'], 1))(
   'every key is in its place after many kills and faults: %s',
   async (playbook) => {
     const done = await rehearsePlaybook(playbook, MANY, SEED);
@@ -111,7 +111,7 @@ function programWith({ file, changes }: Bug, copy: string): string {
   return join(copy, 'dist/main.js');
 }
 
-test.each(everyNth(2, BUGS))('trials find a keyferry that $name', async (bug) => {
+test.each(everyNth(4, BUGS))('trials find a keyferry that $name', async (bug) => {
   const number = BUGS.indexOf(bug);
   const main = programWith(bug, join(dir, `program-${number}`));
   const options = ['--trials', '1', '--seed', String(bug.seed), '--faults', '--json'];

@@ -24,7 +24,7 @@ import type { StoredObject } from '../../src/simulators/yubihsm/device-state.ts'
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { type OpenedDevices, openedDevices } from '../support/engine/engine-fixture.ts';
 import { journalOf, planOf, type RunOptions, resume, runPlan } from '../support/engine/engine-harness.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { everyNth, sized } from '../support/runner/sizes.ts';
 import {
   newYubiFixture,
   objectsOn,
@@ -252,21 +252,33 @@ const CHANGES = [
 const EXPORTS = [place(BACKUP, 'export-wrapped'), place(BACKUP, 'export-wrapped', 4)];
 
 describe.each(['lose-reply', 'drop-before'])('a device that is lost after the fault %s', (kind) => {
-  it.each(CHANGES)('pauses the run at %s, and a resume finishes it', async (_name, way, command, nth) => {
-    const { job, before } = await jobFor(way);
-    const paused = await job.run(way.route, { values: { faults: [{ command, kind, nth }] } });
-    expect(paused).toMatchObject({ state: 'paused', exitCode: 7, error: { code: 'device-lost', outcome: 'unknown' } });
-    await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run));
-  });
+  it.each(everyNth(2, CHANGES, Number(kind === 'lose-reply')))(
+    'pauses the run at %s, and a resume finishes it',
+    async (_name, way, command, nth) => {
+      const { job, before } = await jobFor(way);
+      const paused = await job.run(way.route, { values: { faults: [{ command, kind, nth }] } });
+      expect(paused).toMatchObject({
+        state: 'paused',
+        exitCode: 7,
+        error: { code: 'device-lost', outcome: 'unknown' },
+      });
+      await expectDone(way, job.fixture, before, await job.resume(way.route, job.fixture, paused.run));
+    },
+  );
 });
 
 /** Anybody on the network could send such an error. So keyferry does not trust it, and asks the device. */
 describe('a session that the device has ended', () => {
-  it.each([...CHANGES, ...EXPORTS])('is replaced at %s, and the run continues', async (_name, way, command, nth) => {
-    const { job, before } = await jobFor(way);
-    const result = await job.run(way.route, { values: { faults: [{ command, kind: 'outer-error', error: 3, nth }] } });
-    await expectDone(way, job.fixture, before, result);
-  });
+  it.each(everyNth(2, [...CHANGES, ...EXPORTS]))(
+    'is replaced at %s, and the run continues',
+    async (_name, way, command, nth) => {
+      const { job, before } = await jobFor(way);
+      const result = await job.run(way.route, {
+        values: { faults: [{ command, kind: 'outer-error', error: 3, nth }] },
+      });
+      await expectDone(way, job.fixture, before, result);
+    },
+  );
 });
 
 /** keyferry never stores the wrap key. */

@@ -96,7 +96,7 @@ const PLACES = COMMANDS.flatMap((command) => [1, 2].map((nth) => [command, nth] 
 describe.each(ROUTES)('%s', (route) => {
   describe.each(KINDS)('with the fault %s', (kind) => {
     // In CI, the two routes share the places of each fault.
-    it.each(everyNth(2, PLACES, ROUTES.indexOf(route) + KINDS.indexOf(kind)))(
+    it.each(everyNth(4, PLACES, ROUTES.indexOf(route) + KINDS.indexOf(kind)))(
       'at %s %i moves every key and leaves nothing on the device',
       async (command, nth) => {
         const scene = await aScene(route);

@@ -1,6 +1,6 @@
-/** Plays the pinned sequences, each job without a disturbance, and a few generated sequences. */
+/** Plays the pinned sequences, jobs without a disturbance, and a few generated sequences. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, sized, soakTest } from '../support/runner/sizes.ts';
 import { playbookSequences } from './generator.ts';
 import { migrationSequences } from './migration-generator.ts';
 import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
@@ -8,7 +8,7 @@ import { Player } from './player.ts';
 import { destroying, type Passed, requireNoFailure, search } from './search.ts';
 import { THEMES } from './themes.ts';
 
-const SEQUENCES = 3;
+const SEQUENCES = sized(1, 3);
 /** Each change of a generator draws other sequences, and the first ones may all end before a key is destroyed. */
 const MAX_SEQUENCES = 10;
 
@@ -16,13 +16,16 @@ const player = new Player();
 afterAll(() => player.remove());
 
 describe('sequences of commands and accidents', () => {
-  it.each(everyNth(4, PINNED_SEQUENCES))('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
+  it.each(everyNth(8, PINNED_SEQUENCES))('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
     expect((await player.play(sequence)).left).toBe(left);
   });
 
-  it.each(CONTRADICTIONS)('gives one answer on all screens when $name', async ({ name: _name, ...sequence }) => {
-    await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
-  });
+  it.each(everyNth(3, CONTRADICTIONS))(
+    'gives one answer on all screens when $name',
+    async ({ name: _name, ...sequence }) => {
+      await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
+    },
+  );
 
   it('names no end of the waiting time for a key that is needed again', async () => {
     const steps = [
@@ -48,7 +51,8 @@ describe('sequences of commands and accidents', () => {
     expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
   });
 
-  it('lets the old device go when the operator follows the screens of a move to AWS KMS', async () => {
+  // In CI, the next test follows the screens, and cli/working-keys.long.test.ts follows them to AWS KMS.
+  soakTest('lets the old device go when the operator follows the screens of a move to AWS KMS', async () => {
     const outcome = await player.play({ theme: 'to-kms', victim: 'kek', start: 1, steps: ['finish'] });
     expect(outcome.canGo).toBe(true);
   });
@@ -58,22 +62,24 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);
   });
 
-  it.each([
-    ['files', 2],
-    ['lists', 3],
-    ['moved-files', 1],
-    ['to-fips', 1],
-    ['adoption', 2],
-    ['to-vault', 2],
-    ['to-yubihsm', 2],
-    ['to-kms', 0],
-    ['escrow', 2],
-    ['from-yubihsm', 2],
-    ['from-vault', 0],
-    ['replace-in-vault', 2],
-    ['replace-in-kms', 0],
-    ['from-file', 0],
-  ] as const)('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {
+  it.each(
+    everyNth(3, [
+      ['files', 2],
+      ['lists', 3],
+      ['moved-files', 1],
+      ['to-fips', 1],
+      ['adoption', 2],
+      ['to-vault', 2],
+      ['to-yubihsm', 2],
+      ['to-kms', 0],
+      ['escrow', 2],
+      ['from-yubihsm', 2],
+      ['from-vault', 0],
+      ['replace-in-vault', 2],
+      ['replace-in-kms', 0],
+      ['from-file', 0],
+    ] as const),
+  )('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {
     const { recipe, keys } = THEMES[theme];
     const outcome = await player.play({ theme, victim: 'aes', start: recipe.length, steps: ['check'] });
     expect(outcome).toMatchObject({ left: keys.length - destroyed, canGo: true });
@@ -85,7 +91,9 @@ describe('sequences of commands and accidents', () => {
   ])('loses nothing, and promises nothing false, in generated sequences of %s', async (_name, generate, seed) => {
     const isEnough = (passed: readonly Passed[]): boolean =>
       passed.length >= (destroying(passed) > 0 ? SEQUENCES : MAX_SEQUENCES);
-    const result = await search(player, { sequences: generate(), seed, isEnough, comparesScreens: true });
+    // In CI, the contradictions above and laws/some-rows.long.test.ts compare the screens.
+    const comparesScreens = sized(false, true);
+    const result = await search(player, { sequences: generate(), seed, isEnough, comparesScreens });
     requireNoFailure(result, seed);
     expect(destroying(result.passed)).toBeGreaterThan(0);
   });

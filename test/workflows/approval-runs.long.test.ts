@@ -203,7 +203,7 @@ describe('a run that is stopped at any write around its approvals', () => {
     images.splice(atGate + 8);
     expect(images.length).toBeGreaterThan(25);
 
-    for (const image of everyNth(3, images)) {
+    for (const image of everyNth(7, images)) {
       const result = await finish(image.fixture, run).catch((error: Error) => {
         throw new Error(`stopped ${image.name}: ${error.message}`, { cause: error });
       });

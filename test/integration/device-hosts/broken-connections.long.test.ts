@@ -12,6 +12,7 @@ import { installCli, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { SshHosts } from '../../support/hosts/sshd.ts';
 import { keyName, type SimulatedMigration, simulatedMigration } from '../../support/migration/simulated-migration.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 
 const HOST = 'cluster-client';
 const KEYS = 60;
@@ -92,7 +93,7 @@ const PROBLEMS = {
   },
 };
 
-test.each(Object.entries(PROBLEMS))('%s', async (_, { file, change, words }) => {
+test.each(everyNth(4, Object.entries(PROBLEMS)))('%s', async (_, { file, change, words }) => {
   const path = file();
   const before = readFileSync(path);
   change(path);

@@ -16,6 +16,7 @@ import {
   startCli,
 } from '../../support/cli/built-cli.ts';
 import { commandsIn } from '../../support/cli/folder-commands.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const PIN = 'simulated-password';
@@ -145,7 +146,8 @@ describe('a device on another host', () => {
     expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
-  test('gets no call of a frozen connection after a resume', async () => {
+  // In CI, the next test and broken-connections.long.test.ts freeze a connection.
+  soakTest('gets no call of a frozen connection after a resume', async () => {
     const fixture = await filledFixture();
     const running = fixture.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
     await until(
@@ -186,11 +188,17 @@ describe('a device on another host', () => {
     expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
-  test.each([
-    ['on its host', 'host: there'],
-    ['on another host', 'host: elsewhere'],
-    ['here', ''],
-  ])(
+  test.each(
+    everyNth(
+      3,
+      [
+        ['on its host', 'host: there'],
+        ['on another host', 'host: elsewhere'],
+        ['here', ''],
+      ],
+      1,
+    ),
+  )(
     'is opened %s only when no call of a broken connection can arrive, and the operator knows why',
     async (_, settings) => {
       const fixture = makeFixture(settings);

@@ -24,6 +24,7 @@ import {
   type ServedKms,
   serveBuiltKms,
 } from '../../support/kms/kms-service-served.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const ENV = { ...CREDENTIALS, AWS_EC2_METADATA_DISABLED: 'true', HOME: '/nonexistent' };
@@ -189,7 +190,8 @@ it('a failure after the rotation deletes nothing that the KMS key now needs', as
   expect(python(old, 'decrypt')).toBe(TEXT);
 });
 
-it('rotates a primary key with two replicas, also if the run is killed in each Region', async () => {
+// In CI, recovery/crashes.long.test.ts kills the rotation of a key with a replica.
+soakTest('rotates a primary key with two replicas, also if the run is killed in each Region', async () => {
   watch();
   const prefix = ['-i', 'prefix=global-'];
   await keyferry('simulator', 'fill', 'cluster', '--count', '1', '--prefix', 'global-', '--nonextractable-share', '0');

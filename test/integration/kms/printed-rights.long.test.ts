@@ -12,6 +12,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../../support/kms/kms-route-files.ts
 import { simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { PRINTED_ACCOUNT, printedIamPolicy } from '../../support/repository/printed-policies.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { simulatedKeys } from '../../support/secrets/canary-simulated-keys.ts';
 import { VaultServer } from '../../support/vault/vault-server.ts';
 
@@ -124,7 +125,7 @@ describe('the IAM policy', () => {
     expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
   });
 
-  test.each(['kms:ReEncryptFrom', 'kms:ReEncryptTo'])(
+  test.each(everyNth(2, ['kms:ReEncryptFrom', 'kms:ReEncryptTo']))(
     'without %s, the rewrap fails before the cut-over',
     async (action) => {
       const policy = printedIamPolicy().replace(action, 'kms:Encrypt');
@@ -171,7 +172,7 @@ describe('the Vault policies', () => {
   });
 
   // A simulated copy proves nothing for a real key, so the other devices are real too.
-  test.each(['softhsm', 'vault'])(
+  test.each(everyNth(2, ['softhsm', 'vault'], 1))(
     'of the source is enough for successors, DEKs and escrow on the way to %s',
     async (mount) => {
       const spare = makeSoftHsmToken({ label: 'spare' });

@@ -159,7 +159,7 @@ test('migrate and retire, killed again and again and simply repeated, end with e
     expect(killed).toBeGreaterThan(1);
     expect(await fixture.json(0, ...args, '--yes')).toMatchObject({ state: 'done' });
   };
-  await throughKills(['migrate'], sized(5, 40));
+  await throughKills(['migrate'], sized(3, 40));
   const labels = await fixture.labels('source');
   expect([await fixture.labels('target'), labels.filter((label) => /transit|canary/.test(label))]).toEqual([
     labels,
@@ -174,7 +174,7 @@ test('migrate and retire, killed again and again and simply repeated, end with e
 });
 
 test('a workbook with a row for each of many keys is planned', async () => {
-  const count = sized(1000, 20_000);
+  const count = sized(300, 20_000);
   const fixture = new MigrationFixture();
   await fixture.fill('key-', count);
   const rows = (await fixture.labels('source')).map((label) => [label, `new-${label}`, 'payments']);

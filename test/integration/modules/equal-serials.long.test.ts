@@ -8,6 +8,7 @@ import { vendorModule } from '../../support/modules/canary-module.ts';
 import { makeNssToken, type NssToken } from '../../support/modules/nss.ts';
 import { P11_KIT_CLIENT, serveToken } from '../../support/modules/p11-kit.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PIN = 'Abc-1234';
@@ -65,22 +66,25 @@ test('check and retire refuse one SoftHSM token that is reached directly and thr
   expect(await keys('source', 'key.encrypt')).toHaveLength(2);
 });
 
-test.each(['database', 'zeroToken'] as const)('migrate, check and retire tell apart a pair of %s', async (kind) => {
-  const { run, list, keys, [kind]: create } = project();
-  list({ source: create('old'), target: create('new') });
-  await run(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
-  expect(lastJson(await run(4, 'migrate', '--yes', '--json'))).toMatchObject({
-    stages: expect.arrayContaining(
-      ['move', 'replace'].map((stage) => expect.objectContaining({ stage, run: expect.any(String) })),
-    ),
-  });
-  const statement = 'elsewhere=Anna Berg confirms that the key fixed protects no data';
-  await run(0, 'check', 'source', 'target', '-i', statement);
-  await run(0, 'retire', '--step', '1', '--yes', '-i', statement);
-  expect(await keys('source', 'key.encrypt')).toEqual([]);
-  expect(await keys('target', 'key.encrypt')).toHaveLength(2);
-  expect((await run(0, 'devices', 'target', '--json')).stdout).toContain(`${ZEROS}#`);
-});
+test.each(everyNth(2, ['database', 'zeroToken'] as const, 1))(
+  'migrate, check and retire tell apart a pair of %s',
+  async (kind) => {
+    const { run, list, keys, [kind]: create } = project();
+    list({ source: create('old'), target: create('new') });
+    await run(0, 'run', 'make.yaml', '--yes', '--home', 'setup');
+    expect(lastJson(await run(4, 'migrate', '--yes', '--json'))).toMatchObject({
+      stages: expect.arrayContaining(
+        ['move', 'replace'].map((stage) => expect.objectContaining({ stage, run: expect.any(String) })),
+      ),
+    });
+    const statement = 'elsewhere=Anna Berg confirms that the key fixed protects no data';
+    await run(0, 'check', 'source', 'target', '-i', statement);
+    await run(0, 'retire', '--step', '1', '--yes', '-i', statement);
+    expect(await keys('source', 'key.encrypt')).toEqual([]);
+    expect(await keys('target', 'key.encrypt')).toHaveLength(2);
+    expect((await run(0, 'devices', 'target', '--json')).stdout).toContain(`${ZEROS}#`);
+  },
+);
 
 test('check and retire refuse one token with a constant number, also if its two views differ', async () => {
   const { dir, run, list, keys, zeroToken } = project();

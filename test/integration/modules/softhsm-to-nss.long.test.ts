@@ -21,7 +21,7 @@ import {
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type KeyPlace, visitServer } from '../../support/modules/tls-application.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { sized, soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 vi.setConfig({ testTimeout: 300_000 });
@@ -103,7 +103,8 @@ describe('a migration between SoftHSM and NSS', () => {
     // In CI, softhsm-rollback.long.test.ts moves objects between two tokens of SoftHSM.
     ...sized([], [['soft', 'other'] as const]),
     ['soft', 'nss'],
-    ['nss', 'soft'],
+    // In CI, softhsm-hybrid.long.test.ts moves keys out of NSS.
+    ...sized([], [['nss', 'soft'] as const]),
   ] as const)(
     'from %s to %s moves every object once and usable, and a rollback deletes the copies',
     async (from, to) => {
@@ -149,7 +150,8 @@ describe('a migration between SoftHSM and NSS', () => {
     },
   );
 
-  test('a folder brings the same objects from SoftHSM to NSS', async () => {
+  // In CI, the test above moves these objects to NSS, and handover-softhsm.long.test.ts carries keys in a folder.
+  soakTest('a folder brings the same objects from SoftHSM to NSS', async () => {
     const { soft, nss } = tokens;
     const made = objects('carried').filter((object) => object.kind === 'secret' || object.hasPublicObject);
     const session = soft.open();

@@ -19,7 +19,7 @@ import {
   type Template,
 } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { everyNth, sized } from '../../support/runner/sizes.ts';
 import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
@@ -130,20 +130,23 @@ beforeAll(() => {
   writeFileSync(join(dir, 'devices.yaml'), devices, { mode: 0o600 });
 });
 
-test.each(Object.entries(KINDS))('a %s arrives once, and the second person is refused', async (name, kind) => {
-  const label = `${name}-seen`;
-  const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: kind.call, nth: kind.nth }] as const;
-  const first = start(`one-${name}`, move(kind, label), { signals });
-  await untilStopped(first);
-  const second = await run(`two-${name}`, move(kind, label));
-  expect([second.code, codeOf(second)]).toEqual([6, 'target-held']);
-  first.child.kill('SIGCONT');
-  expect((await first.result).code).toBe(0);
-  expect(count(kind.class, label)).toBe(1);
-});
+test.each(everyNth(3, Object.entries(KINDS), 2))(
+  'a %s arrives once, and the second person is refused',
+  async (name, kind) => {
+    const label = `${name}-seen`;
+    const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: kind.call, nth: kind.nth }] as const;
+    const first = start(`one-${name}`, move(kind, label), { signals });
+    await untilStopped(first);
+    const second = await run(`two-${name}`, move(kind, label));
+    expect([second.code, codeOf(second)]).toEqual([6, 'target-held']);
+    first.child.kill('SIGCONT');
+    expect((await first.result).code).toBe(0);
+    expect(count(kind.class, label)).toBe(1);
+  },
+);
 
 // In CI, cli/two-runs.long.test.ts has secret keys that exist twice.
-const DOUBLED = Object.entries(KINDS).filter(([name]) => sized(name !== 'secret', true));
+const DOUBLED = Object.entries(KINDS).filter(([name]) => sized(name === 'pair', true));
 
 test.each(DOUBLED)('a %s that exists twice is reported until one copy is left', async (name, kind) => {
   const label = `${name}-unseen`;

@@ -106,7 +106,8 @@ test('a data key from Vault gets AES-GCM on a PKCS#11 device, and a rollback bri
   expect(fixture.read('v1.key')).toEqual(before);
 });
 
-test('data keys go from a YubiHSM to successors on a PKCS#11 device, also under RSA', async () => {
+// In CI, the first test has this source, and the test above has this target.
+soakTest('data keys go from a YubiHSM to successors on a PKCS#11 device, also under RSA', async () => {
   const fixture = new SimulatedDeks('yubihsm', 'pkcs11');
   await fixture.fillYubiHsm();
   fixture.describe(`deks: deks.csv\n${STATEMENT}`);

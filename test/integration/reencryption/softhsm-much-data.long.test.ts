@@ -14,7 +14,7 @@ import { runCli } from '../../support/cli/cli-in-process.ts';
 import { runKilling } from '../../support/cli/killed-runs.ts';
 import { DataFixture } from '../../support/files/data-fixture.ts';
 import type { Algorithm } from '../../support/files/encrypted-files.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { sized, soakTest } from '../../support/runner/sizes.ts';
 
 const ALGORITHMS: readonly Algorithm[] = ['aes-cbc', 'aes-gcm', 'des3-cbc'];
 const FILES = sized(60, 1000);
@@ -39,7 +39,8 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
-it('no file is lost or half written if the run is killed again and again', async () => {
+// In CI, the next test and softhsm-reencryption.long.test.ts kill such runs.
+soakTest('no file is lost or half written if the run is killed again and again', async () => {
   const random = seededRandom(11);
   for (let index = 0; index < FILES; index += 1) {
     // From 1 KiB to 8 MiB. Most files are small.

@@ -197,12 +197,13 @@ describe('a migration into KMS', () => {
   test('moves each key once with its alias, although three computers are killed again and again', async () => {
     const { at, expectMoved } = await aFixture();
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'third'] };
-    const status = await runKilling({ ...at, run: RUN, shared, kills: sized(4, 7), seed: 20261221, concurrency: 4 });
+    const status = await runKilling({ ...at, run: RUN, shared, kills: sized(2, 7), seed: 20261221, concurrency: 4 });
     expect(status).toMatchObject(done(KMS_KEYS));
     await expectMoved();
   });
 
-  test.each(everyNth(2, MOMENTS))('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
+  // In CI, the next test stops a process on its way into KMS.
+  test.each(sized([], [...MOMENTS]))('creates no key twice if a process is stopped $moment', async ({ isStored }) => {
     const { at, expectMoved } = await aFixture();
     const signals = [{ signal: 'SIGSTOP', kind: 'intent', action: 'create-key', nth: 10, isStored }] as const;
     await loseRun(at, { count: KMS_KEYS, run: RUN, signals });
@@ -238,14 +239,21 @@ describe('a migration into KMS', () => {
   });
 });
 
-test.each([
-  { at: 'before a key arrives', signal: { kind: 'intent', action: 'unwrap-key', nth: 5 } },
-  { at: 'when its wrapping keys are about to be deleted', signal: { kind: 'item', nth: COUNT } },
-] as const)('another computer finishes the run if the first one dies $at', async ({ signal }) => {
+test.each(
+  everyNth(
+    2,
+    [
+      { at: 'before a key arrives', signal: { kind: 'intent', action: 'unwrap-key', nth: 5 } },
+      { at: 'when its wrapping keys are about to be deleted', signal: { kind: 'item', nth: COUNT } },
+    ] as const,
+    1,
+  ),
+)('another computer finishes the run if the first one dies $at', async ({ signal }) => {
   await finishForDead(await sharedFixture(server, SHORT), signal);
 });
 
-test('a run continues after the database server was restarted', async () => {
+// In CI, second-computer.long.test.ts lets the server crash.
+soakTest('a run continues after the database server was restarted', async () => {
   await restartDuringRun(server, await sharedFixture(server, LONG), 'fast');
 });
 

@@ -20,6 +20,7 @@ import {
 } from '../../support/hosts/worker-fixture.ts';
 import { keyName } from '../../support/migration/simulated-migration.ts';
 import { softHsmMigration } from '../../support/modules/softhsm-migration.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -45,7 +46,8 @@ test('a worker whose device refuses every key stops, and the owner moves these k
   await expectWhole(fixture);
 });
 
-test('a worker whose device breaks returns its keys', async () => {
+// In CI, the test above has a worker that returns its keys, and a test below has a device that breaks.
+soakTest('a worker whose device breaks returns its keys', async () => {
   const fixture = await workerFixture(server);
   const owner = await fixture.startOwner();
   const sick = fixture.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 4 }');
@@ -56,7 +58,8 @@ test('a worker whose device breaks returns its keys', async () => {
   await expectWhole(fixture);
 });
 
-test('a worker that owns the run is stopped, and another one finishes the run', async () => {
+// In CI, worker-command.long.test.ts stops a worker, and lets another one finish the run.
+soakTest('a worker that owns the run is stopped, and another one finishes the run', async () => {
   const fixture = await workerFixture(server);
   const owner = await fixture.startOwner();
   owner.child.kill('SIGKILL');

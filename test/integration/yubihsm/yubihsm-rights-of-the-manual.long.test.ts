@@ -10,6 +10,7 @@ import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { SimulatedDeks } from '../../support/files/kek-fixture.ts';
 import { NO_QUOTAS } from '../../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 
@@ -88,7 +89,12 @@ const GROUPS: readonly (readonly CapabilityName[])[] = [
   ['sign-pss', 'decrypt-pkcs', 'sign-ecdsa', 'sign-eddsa', 'encrypt-ecb', 'decrypt-ecb'],
 ];
 
-describe.each(GROUPS.map((keys) => ({ keys, names: keys.join(', ') })))('keys with only $names', ({ keys }) => {
+describe.each(
+  everyNth(
+    2,
+    GROUPS.map((keys) => ({ keys, names: keys.join(', ') })),
+  ),
+)('keys with only $names', ({ keys }) => {
   test('move to AWS KMS with escrow', async () => {
     const fixture = new MigrationFixture(yubihsms('source', 'spare') + KMS);
     await generate(fixture, keys, true);
@@ -138,7 +144,7 @@ test('the old keys are retired, and the log can be read', async () => {
   expect(keysOn(fixture, 'source')).toEqual({});
 });
 
-test.each(['pkcs11', 'vault'])('a key with only CBC is compared with its copy on %s', async (adapter) => {
+test.each(everyNth(2, ['pkcs11', 'vault']))('a key with only CBC is compared with its copy on %s', async (adapter) => {
   const fixture = new MigrationFixture(yubihsms('source') + simulated('target', adapter));
   fixture.describe(INPUTS);
   await generate(fixture, ['encrypt-cbc', 'decrypt-cbc'], true);

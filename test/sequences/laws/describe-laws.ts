@@ -1,6 +1,6 @@
 /** Defines the tests of the five laws for some rows. The laws of a row share one whole migration. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { sized } from '../../support/runner/sizes.ts';
+import { everyNth, sized } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';
@@ -57,13 +57,13 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
 }
 
 /** The number of setbacks of a row after which the fifth law is tried. */
-const SETBACKS = sized(2, 12);
+const SETBACKS = sized(1, 12);
 
-/** Tries each moment of the migration, and setbacks of the state in which the old device can go. */
+/** Tries the moments of the migration, and setbacks of the state in which the old device can go. */
 async function requireAgreement(migration: WholeMigration): Promise<void> {
   const { player, row, beginning, moments, cleared, retired, turn } = migration;
   for (const snapshot of [beginning, retired]) await requireOneAnswer(player.restore(snapshot));
-  for (const { steps, snapshot } of moments)
+  for (const { steps, snapshot } of everyNth(3, moments))
     await requireOneAnswer(player.restore(snapshot), { isKilled: steps.at(-1)?.endsWith('(killed)') });
   // A key that cannot be switched off has a need of its own after step 2.
   const stated = row.working === 'none' ? undefined : moments.findLast(({ steps }) => steps.at(-1) === 'retire 2');

@@ -27,7 +27,7 @@ test(
     expect(NEEDED_CALLS.filter(({ kinds }) => !all.some((kind) => kinds.test(kind)))).toEqual([]);
 
     const counts = { finished: 0, blocked: 0, failed: 0 };
-    const chosen = ONLY === undefined ? everyNth(17, all, SEED) : all.filter((kind) => kind.match(ONLY));
+    const chosen = ONLY === undefined ? everyNth(34, all, SEED) : all.filter((kind) => kind.match(ONLY));
     for (const kind of chosen) {
       const code = CODES[(all.indexOf(kind) + SEED) % CODES.length] ?? CKR.FUNCTION_FAILED;
       calls.refusal = { kind, code };

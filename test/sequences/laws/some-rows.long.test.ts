@@ -1,12 +1,10 @@
-/** Plays two of the seeded rows under the five laws. The soak tests in this folder play all rows. */
+/** Plays one of the seeded rows under the five laws. The soak tests in this folder play all rows. */
 import { describeLaws } from './describe-laws.ts';
 import { ROWS } from './features.ts';
 
-const MIN_STATES = 30;
+const MIN_STATES = 8;
 
-// Data keys, the imports into AWS KMS and the audit log have the most needs. Kills would double the time.
-const quickRows = ROWS.filter(({ kill }) => !kill);
-const toKms = quickRows.filter(({ target, deks }) => deks && target === 'kms');
-const logged = quickRows.filter(({ working }) => working === 'logged');
+// Data keys and the audit log have many needs, and such a row has every law. Kills would double the time.
+const quickRows = ROWS.filter(({ kill, working }) => !kill && working === 'logged');
 
-describeLaws([...toKms.slice(0, 1), ...logged.slice(0, 1)], MIN_STATES);
+describeLaws(quickRows.slice(0, 1), MIN_STATES);

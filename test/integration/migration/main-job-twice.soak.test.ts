@@ -8,7 +8,6 @@ import { readFile, STATED } from '../../support/files/listed-data.ts';
 import { MigrationFixture, waits, work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../../support/modules/softhsm.ts';
 import { atDay } from '../../support/playbooks/playbook-fixture.ts';
-import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
@@ -87,7 +86,7 @@ async function migrateTwice(folder: 'same' | 'new'): Promise<void> {
   }
 }
 
+// In CI, cli/second-migration.long.test.ts has two migrations on simulated devices.
 test('the last token alone reads every file after two migrations in one folder', () => migrateTwice('same'));
 
-// In CI, cli/second-migration.long.test.ts has a second state directory on simulated devices.
-soakTest('the same holds if the second migration has a folder of its own', () => migrateTwice('new'));
+test('the same holds if the second migration has a folder of its own', () => migrateTwice('new'));
