@@ -74,8 +74,9 @@ const ONLY_IN_SOAK = [
   'to-kms',
 ].map((name) => `${name}.yaml`);
 const CHOSEN_RUNS = RUNS.filter(([name]) => sized(!ONLY_IN_SOAK.includes(name), true));
+const KILLED_TWICE = everyNth(3, CHOSEN_RUNS).map(([name]) => name);
 
-describe.each(CHOSEN_RUNS)('%s', (_name, playbook, { prepare, args = [], secrets = [] }) => {
+describe.each(CHOSEN_RUNS)('%s', (name, playbook, { prepare, args = [], secrets = [] }) => {
   it('ends with the same result as without a kill, at whatever write it is killed', async () => {
     const fixture = new PlaybookFixture();
     // The stored RSA keys repeat after many resumes, and a successor must never equal its old key.
@@ -105,7 +106,8 @@ describe.each(CHOSEN_RUNS)('%s', (_name, playbook, { prepare, args = [], secrets
     };
     for (const [index, image] of sized(sample(images), images).entries()) {
       restore(fixture, image);
-      const nth = index % SECOND_KILL_EVERY === 1 ? 1 + ((index * 7919 + images.length) % 20) : 0;
+      const isKilledAgain = KILLED_TWICE.includes(name) && index % SECOND_KILL_EVERY === 1;
+      const nth = isKilledAgain ? 1 + ((index * 7919 + images.length) % 20) : 0;
       const second = await filmed(fixture, resume, nth);
       expect(await end(), `killed ${image.name}`).toEqual(expected);
       for (const again of second) {

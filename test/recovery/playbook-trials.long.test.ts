@@ -13,7 +13,7 @@ const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
 /** In CI, rehearsal-trials.long.test.ts also rehearses a move between two HSMs. */
-const IN_CI = ['classic-to-kms.yaml', 'reencrypt-data.yaml'];
+const IN_CI = ['reencrypt-data.yaml'];
 const WITHOUT_OFFICERS = playbooks.filter((name) => !name.startsWith('quorum-'));
 
 test.each(sized(IN_CI, WITHOUT_OFFICERS))('%s', async (playbook) => {

@@ -46,7 +46,8 @@ describe('sequences of commands and accidents', () => {
     expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 1 });
   });
 
-  it('destroys every old key of every kind when the operator follows the overview', async () => {
+  // In CI, cli/whole-migration.long.test.ts follows the overview until the keys are destroyed.
+  soakTest('destroys every old key of every kind when the operator follows the overview', async () => {
     const outcome = await player.play({ theme: 'everything', victim: 'aes', start: 0, steps: ['finish'] });
     expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
   });

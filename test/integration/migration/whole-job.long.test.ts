@@ -48,40 +48,44 @@ async function retireAll(
   expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('VERIFY.txt');
 }
 
-test('simulated keys, some of them not exportable, with data and certificates, until the evidence of their destruction', async () => {
-  const [moving, staying, pairs] = sized([10, 3, 2], [710, 75, 15]) as [number, number, number];
-  const fixture = new MigrationFixture();
-  await fixture.fill('pay-', moving);
-  await fixture.fill('data-', staying, { isExportable: false });
-  await fixture.fill('web-', pairs, { type: 'ec-p256', isExportable: false });
-  expect(await fixture.migrate(0, '--dry-run')).toMatchObject({ state: 'planned', runs: [] });
-  expect(await fixture.labels('target')).toEqual([]);
-  const first = await fixture.migrate(4);
-  expect([work(first), waits(first)]).toEqual([
-    { move: moving, replace: staying, 'replace-pairs': pairs },
-    ['certificates', 'data'],
-  ]);
-  expect(await fixture.migrate(4)).toMatchObject({ runs: [], waitingFor: first.waitingFor });
+// In CI, main-job-softhsm.long.test.ts has the job, and cli/safe-next.long.test.ts has the evidence of a destruction.
+soakTest(
+  'simulated keys, some of them not exportable, with data and certificates, until the evidence of their destruction',
+  async () => {
+    const [moving, staying, pairs] = [710, 75, 15];
+    const fixture = new MigrationFixture();
+    await fixture.fill('pay-', moving);
+    await fixture.fill('data-', staying, { isExportable: false });
+    await fixture.fill('web-', pairs, { type: 'ec-p256', isExportable: false });
+    expect(await fixture.migrate(0, '--dry-run')).toMatchObject({ state: 'planned', runs: [] });
+    expect(await fixture.labels('target')).toEqual([]);
+    const first = await fixture.migrate(4);
+    expect([work(first), waits(first)]).toEqual([
+      { move: moving, replace: staying, 'replace-pairs': pairs },
+      ['certificates', 'data'],
+    ]);
+    expect(await fixture.migrate(4)).toMatchObject({ runs: [], waitingFor: first.waitingFor });
 
-  fixture.certify();
-  const files = filesUnder(fixture);
-  for (const label of await fixture.labels('source', 'key.label.startsWith("data-")'))
-    files.add(`${label}.bin`, 'aes-cbc', randomBytes(1000), { key: label });
-  const trust = trusting(...(await fixture.labels('source', 'key.class == "private"')));
-  fixture.describe(`data: ${files.writeManifest()}\n${trust}\ninputs: { ${STATED} }`);
-  const second = await fixture.migrate(4);
-  expect([work(second), waits(second)]).toEqual([{ certificates: pairs }, ['plaintext']]);
-  const third = await fixture.migrate(4, '--allow-plaintext');
-  expect([work(third), waits(third)]).toEqual([{ data: staying }, ['cut-over']]);
-  expect((await fixture.json<{ standing: object }>(0, 'retire')).standing).toMatchObject({
-    inUse: moving + pairs,
-    stillNeeded: staying,
-  });
-  expect(work(await fixture.migrate(0, '--cut-over'))).toEqual({ 'cut-over': staying });
-  expect(files.wrongFiles('files.csv.new')).toEqual([]);
-  expect(await fixture.migrate(0, '--allow-plaintext', '--cut-over')).toMatchObject({ state: 'done', runs: [] });
-  await retireAll(fixture, moving + staying + pairs, (code) => fixture.retire(code, 3, '--skip-wait'));
-});
+    fixture.certify();
+    const files = filesUnder(fixture);
+    for (const label of await fixture.labels('source', 'key.label.startsWith("data-")'))
+      files.add(`${label}.bin`, 'aes-cbc', randomBytes(1000), { key: label });
+    const trust = trusting(...(await fixture.labels('source', 'key.class == "private"')));
+    fixture.describe(`data: ${files.writeManifest()}\n${trust}\ninputs: { ${STATED} }`);
+    const second = await fixture.migrate(4);
+    expect([work(second), waits(second)]).toEqual([{ certificates: pairs }, ['plaintext']]);
+    const third = await fixture.migrate(4, '--allow-plaintext');
+    expect([work(third), waits(third)]).toEqual([{ data: staying }, ['cut-over']]);
+    expect((await fixture.json<{ standing: object }>(0, 'retire')).standing).toMatchObject({
+      inUse: moving + pairs,
+      stillNeeded: staying,
+    });
+    expect(work(await fixture.migrate(0, '--cut-over'))).toEqual({ 'cut-over': staying });
+    expect(files.wrongFiles('files.csv.new')).toEqual([]);
+    expect(await fixture.migrate(0, '--allow-plaintext', '--cut-over')).toMatchObject({ state: 'done', runs: [] });
+    await retireAll(fixture, moving + staying + pairs, (code) => fixture.retire(code, 3, '--skip-wait'));
+  },
+);
 
 // CI has the whole job on SoftHSM in main-job-softhsm.long.test.ts.
 soakTest('mixed keys on two SoftHSM tokens, with new names and a shifted clock', async () => {

@@ -19,7 +19,7 @@ import { KnownToken, P256, TOKEN_PIN } from '../../support/kms/kms-route-softhsm
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { playChains } from '../../support/vault/vault-chains.ts';
 import { NOT_FOR_VAULT, openVault } from '../../support/vault/vault-devices.ts';
 import { type Data, type Interceptor, VaultServer } from '../../support/vault/vault-server.ts';
@@ -430,33 +430,42 @@ describe('a key that an application creates under the same name', () => {
   });
 });
 
-const STORM = sized({ keys: 60, kills: 3, cuts: 4 }, { keys: 500, kills: 20, cuts: 20 });
+const STORM = { keys: 500, kills: 20, cuts: 20 };
 
-test(`${STORM.keys} keys arrive once and with one version, through ${STORM.kills} kills and ${STORM.cuts} cut connections`, async () => {
-  const applied = new Map<string, number>();
-  let [imports, cuts] = [0, 0];
-  const intercept: Interceptor = async ({ url }, forward) => {
-    const name = /(storm-\d+)\/import$/.exec(url)?.[1];
-    if (name === undefined) return await forward();
-    imports += 1;
-    const isCut = cuts < STORM.cuts && imports % Math.floor(STORM.keys / STORM.cuts - 1) === 0;
-    if (isCut) cuts += 1;
-    // Every second cut loses the request, and the others lose the reply.
-    if (isCut && cuts % 2 === 0) return null;
-    const answer = await forward();
-    if (answer.status === 204) applied.set(name, (applied.get(name) ?? 0) + 1);
-    return isCut ? null : answer;
-  };
-  const fixture = new Fixture({ source: SIMULATED, target: behind(await server.proxy(intercept)) });
-  await fixture.sample('storm-', STORM.keys);
-  const run = ['run', 'to-vault', '--yes'];
-  const status = await runKilling({ cwd: fixture.dir, env, run, concurrency: 4, kills: STORM.kills, seed: 7 });
-  expect(status).toMatchObject({ state: 'done', summary: { migrated: STORM.keys }, leftovers: [] });
-  expect([cuts, applied.size, new Set(applied.values())]).toEqual([STORM.cuts, STORM.keys, new Set([1])]);
-  for (const name of applied.keys()) expect(await versionsOf(name)).toBe(1);
-  expect(await server.names('transit', 'keyferry')).toEqual([]);
-  expect((await fixture.json('verify', 'latest')).summary).toEqual({ same: STORM.keys, different: 0, notCompared: 0 });
-}, 900_000);
+// In CI, a move from Vault to Vault above has kills and cut connections.
+soakTest(
+  `${STORM.keys} keys arrive once and with one version, through ${STORM.kills} kills and ${STORM.cuts} cut connections`,
+  async () => {
+    const applied = new Map<string, number>();
+    let [imports, cuts] = [0, 0];
+    const intercept: Interceptor = async ({ url }, forward) => {
+      const name = /(storm-\d+)\/import$/.exec(url)?.[1];
+      if (name === undefined) return await forward();
+      imports += 1;
+      const isCut = cuts < STORM.cuts && imports % Math.floor(STORM.keys / STORM.cuts - 1) === 0;
+      if (isCut) cuts += 1;
+      // Every second cut loses the request, and the others lose the reply.
+      if (isCut && cuts % 2 === 0) return null;
+      const answer = await forward();
+      if (answer.status === 204) applied.set(name, (applied.get(name) ?? 0) + 1);
+      return isCut ? null : answer;
+    };
+    const fixture = new Fixture({ source: SIMULATED, target: behind(await server.proxy(intercept)) });
+    await fixture.sample('storm-', STORM.keys);
+    const run = ['run', 'to-vault', '--yes'];
+    const status = await runKilling({ cwd: fixture.dir, env, run, concurrency: 4, kills: STORM.kills, seed: 7 });
+    expect(status).toMatchObject({ state: 'done', summary: { migrated: STORM.keys }, leftovers: [] });
+    expect([cuts, applied.size, new Set(applied.values())]).toEqual([STORM.cuts, STORM.keys, new Set([1])]);
+    for (const name of applied.keys()) expect(await versionsOf(name)).toBe(1);
+    expect(await server.names('transit', 'keyferry')).toEqual([]);
+    expect((await fixture.json('verify', 'latest')).summary).toEqual({
+      same: STORM.keys,
+      different: 0,
+      notCompared: 0,
+    });
+  },
+  900_000,
+);
 
 describe('the connection', () => {
   async function failure(settings: string, more: Record<string, string> = {}): Promise<string> {

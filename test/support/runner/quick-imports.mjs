@@ -15,8 +15,8 @@ const isHost = process.argv[1]?.endsWith('/host-main.js') === true;
 // src/v8-settings.ts). A host sets it only when its device is open.
 if (process.versions.node.startsWith('20.') && !isHost) setFlagsFromString('--interrupt-budget=1000000');
 
-// The only thread that a host starts waits for the death of its parent (serve-parent.ts). No test kills its own process,
-// so the hosts of that process can do without the thread. The hosts of all other processes have it.
+// The only thread that a host starts waits for the death of its parent (serve-parent.ts). No test kills its own
+// process, so the hosts of that process can do without the thread. The hosts of all other processes have it.
 if (isHost && process.env.KEYFERRY_TEST_PID === String(process.ppid)) {
   threads.Worker = class {
     unref() {}

@@ -1,5 +1,5 @@
 /**
- * Lets a command on Node.js 20 find its own modules faster. For each of thousands of imports, the loader of that version
+ * Lets a command on Node.js 20 find its own modules faster. For each of thousands of imports, its loader
  * searches for links and for package.json, which takes a fifth of the time of a short command. Inside of dist/, the
  * answer is known. The public hooks run in a thread that costs more than they save, so this file needs the option
  * `--expose-internals`. The tests of the package and of the archive start keyferry without it.

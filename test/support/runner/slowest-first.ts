@@ -23,8 +23,6 @@ const SLOWEST = [
     'integration/vault/vault',
     'integration/kms/printed-rights',
     'integration/key-files/plaintext-secrets',
-    'recovery/playbook-trials',
-    'integration/migration/whole-job',
     'integration/several-computers/worker-command',
     'integration/kms/kms-rotate',
     'integration/kms/kms-awscli',

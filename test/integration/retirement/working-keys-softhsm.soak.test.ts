@@ -16,6 +16,7 @@ const token = (name: string, label: string): string =>
 const on = (...flags: number[]): Template => flags.map((flag) => [flag, true] as const);
 const off = (...flags: number[]): Template => flags.map((flag) => [flag, false] as const);
 
+// In CI, gate/out-of-service.long.test.ts retires such keys on a simulated token.
 test('keys that are not modifiable and have no id reach the same end as ordinary ones', async () => {
   const { dir, env } = softHsmMigration();
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
