@@ -180,7 +180,7 @@ export class ListedData {
     for (const { trial, need } of await this.#untriedOn(old.record.locator.serial)) {
       const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
       if (algorithms.length === 0 && trial.algorithms.length > 0) continue;
-      if (!trial.mayBeDataKey && !old.uses.includes('decrypt')) continue;
+      if (!trial.mayBeDataKey && !old.mayHaveHad('decrypt')) continue;
       const copy = await trials?.find({ ...trial, algorithms });
       if (copy === undefined) return need;
       found.push(copy);

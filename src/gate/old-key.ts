@@ -13,6 +13,12 @@ export class OldKey extends KnownKey<KeyEntry> {
     return USAGE_ATTRIBUTES.filter((use) => this.record.attributes[use] === true || this.entry?.everUses.includes(use));
   }
 
+  /** A key that is not known to have any use may have been retired with a state directory that is lost. */
+  mayHaveHad(use: 'decrypt' | 'unwrap'): boolean {
+    const { uses } = this;
+    return uses.includes(use) || (uses.length === 0 && this.record.class !== 'public');
+  }
+
   async compare(holder: BoundDevice, candidate: Locator): PendingComparison {
     const source = { bound: this.bound, key: this.ref };
     const copy = { bound: holder, key: refOn(holder, { ...candidate, fingerprint: null }) };

@@ -203,6 +203,7 @@ const COLUMNS = {
   statement: plainColumn,
   trust: plainColumn,
   objection: plainColumn,
+  untriedFile: plainColumn,
 } satisfies { [Field in keyof KeyEntry]?: () => Column<KeyEntry[Field]> };
 
 /** The facts about all keys of one ledger. */
@@ -304,6 +305,8 @@ export class KeyEntry {
    * objection.
    */
   declare objection: (Dated & Objection) | undefined;
+  /** Set if the newest check has kept the key for an unconverted file. That holds up only its destruction. */
+  declare untriedFile: (Dated & Objection) | undefined;
 
   constructor(locator: Locator, table: FactTable) {
     this.#table = table;

@@ -171,6 +171,9 @@ function addResult(
     entry.outcomes = entry.outcomes.map((each) =>
       each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
     );
+  const conversion = file === undefined ? undefined : files.stateOf(file);
+  const isConvertedSince = conversion?.state === 'done' && conversion.at > at;
+  entry.untriedFile = finding === 'untried-data' && !isConvertedSince ? { by, at, finding, reason } : undefined;
   // A run that only switches the key off does nothing for a file that needs it.
   const isListed = file !== undefined && ledger.filesOf(entry).some(({ path }) => path === files.pathOf(file));
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;

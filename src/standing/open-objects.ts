@@ -33,6 +33,8 @@ export interface OpenObject extends TaskObject {
   readonly objection: Objection | null;
   /** The task for which the stage of the object has waited, if `migrate` knows that. */
   readonly obstacle?: TaskKind | undefined;
+  /** True if the objection holds up only the destruction, so that the wave of the key can go on. */
+  readonly isSettled?: true;
   /** Absent for other objects, and for keys of which only the name is known. */
   readonly key?: OpenKey;
 }
@@ -77,6 +79,8 @@ export function* recordedObjects(
   for (const key of places.keys) {
     if (isUndecided(key, serial) && !isSettled(key, ledger, migration)) yield recordedKey(key, ledger);
     else if (isLeftWithResults(key.entry, ledger, migration)) yield { ...recordedKey(key, ledger), objection: null };
+    else if (key.entry.untriedFile !== undefined && isUndecided(key, serial))
+      yield { ...recordedKey(key, ledger), objection: key.entry.untriedFile, isSettled: true };
   }
   for (const { entry, place } of places.objects)
     if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);

@@ -27,6 +27,10 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
     tally.add(object, need);
   };
   for (const object of objects) {
+    if (object.isSettled) {
+      count(object, { ...DECISION, isDue: false });
+      continue;
+    }
     // The caller of an attempt has chosen the objects, with the list that its stages have used.
     const wave = context.attempt === undefined ? choices.waveOf(object.name)?.toLowerCase() : '';
     if (wave === undefined) {

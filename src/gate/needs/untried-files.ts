@@ -10,7 +10,7 @@ import { copiesToTry } from './listed-files.ts';
 export async function untriedFiles(key: KeyAtRisk): Promise<Answer> {
   const { context, stays, old, substitute } = key;
   if (!context.ledger.namesFiles) return notConcerned('no-unconverted-file');
-  if (!old.uses.some((use) => use === 'decrypt' || use === 'unwrap')) return notConcerned('cannot-decrypt');
+  if (!old.mayHaveHad('decrypt') && !old.mayHaveHad('unwrap')) return notConcerned('cannot-decrypt');
   if (!context.ledger.isCounted(old.record.locator)) return notConcerned('own-object');
   if (isUnseen(key)) return met(stays.leftToRun());
   const data = await context.listedData();

@@ -161,3 +161,22 @@ test.each([OLD_KEY, 'mistyped'])('a row with the key %s in the new manifest alon
   await fixture.migrate(0, ...ALL);
   expect(readByNewKey(fixture)).toEqual(['a.bin', 'b.bin', 'c.bin']);
 });
+
+test('a retired key that may read an unconverted file is in the overview, and stays without its state', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+  await fixture.fill('archive-', 2);
+  const inputs = 'inputs: { elsewhere: "no other data, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';
+  fixture.describe(inputs);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
+  fixture.describe(`data: ${MANIFEST}\n${inputs}`);
+  const both = { open: 2, counts: { 'untried-data': 1 } };
+  expect(await fixture.json(5, 'check')).toMatchObject(both);
+  const { openWork } = await fixture.json<{ openWork: { objects: string[] }[] }>(0, 'overview');
+  expect(openWork.flatMap(({ objects }) => objects)).toContain('archive-0002');
+  rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+  expect(await fixture.json(5, 'check')).toMatchObject(both);
+  fixture.write(MANIFEST, HEADING);
+  await fixture.json(0, 'check');
+});
