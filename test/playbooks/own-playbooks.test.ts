@@ -174,3 +174,20 @@ test('a key that the deletion leaves out for its other uses does not count as ab
   expect(result.summary).toMatchObject({ total: 0 });
   expect((await fixture.keyferry('overview')).stdout).not.toContain('has seen no key');
 });
+
+test("a wrapping key with other uses is left to the vendor's tool, and is still named after a prune", async () => {
+  const fixture = await forgettingFinally();
+  const change = '{ key: "${{ steps.pair.private_key }}", name: decrypt, value: true }';
+  const last = `finally:\n  - do: target.set-attribute\n    with: ${change}\n`;
+  fixture.write(
+    'mine.yaml',
+    `${withoutFinally(shipped('to-hsm')).replace('target: key-target', 'target: pkcs11')}\n${last}`,
+  );
+  const { stdout, stderr } = await fixture.keyferry('run', 'mine.yaml', '--yes');
+  expect(stdout, stderr).toContain("delete it with the vendor's tool");
+  for (let run = 0; run < 2; run += 1) await fixture.json('run', 'to-hsm', '-i', 'prefix=none', '--yes');
+  await fixture.json('runs', 'prune', '--keep', '1', '--yes');
+  expect(await deletionsIn(fixture)).toHaveLength(2);
+  for (const command of await deletionsIn(fixture)) await fixture.json(...command, '--yes');
+  expect((await fixture.keyferry('overview')).stdout).toMatch(/has left 1 wrapping key on target.*vendor's tool/s);
+});
