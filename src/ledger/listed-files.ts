@@ -76,6 +76,7 @@ export class ListedFiles {
   /** Maps the path of a file to the key of its newest result. */
   readonly #resultKeys = new Map<string, ResultKey>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
+  #listedPaths: ReadonlySet<string> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
   readonly #moves = new Map<string, string>();
 
@@ -99,6 +100,7 @@ export class ListedFiles {
     // The list that was read last comes last, so its row counts if several lists name a file.
     this.#lists.delete(JSON.stringify(inputs));
     this.#lists.set(JSON.stringify(inputs), { manifest: typeof manifest === 'string' ? manifest : null, rows });
+    this.#listedPaths = undefined;
   }
 
   /** Returns the rows that runs have last read in this manifest. A row can come twice. */
@@ -143,6 +145,13 @@ export class ListedFiles {
 
   noteResult(path: string, key: ResultKey): void {
     this.#resultKeys.set(path, key);
+  }
+
+  /** True if a run has converted the file, and a list still names it under any key. */
+  hasListedResult(path: string): boolean {
+    if (!this.#writers.has(path)) return false;
+    this.#listedPaths ??= new Set(this.all().keys());
+    return this.#listedPaths.has(path);
   }
 
   /**

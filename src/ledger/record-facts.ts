@@ -4,7 +4,7 @@ import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { expiryIn, isVoidTrust, lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
-import { FINDINGS, isCleared } from './findings.ts';
+import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 
@@ -105,6 +105,12 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   return ledger.noteDevice(device, by, isMeant || !isReverse);
 }
 
+/** The key that has decrypted a file keeps it, even if the row names another key now. */
+function isStillListed(ledger: Ledger, entry: KeyEntry, path: string, finding: Finding): boolean {
+  if (finding !== 'untried-data' && ledger.files.hasListedResult(path)) return true;
+  return ledger.filesOf(entry).some((file) => file.path === path);
+}
+
 const ALWAYS = (): boolean => true;
 
 function addResult(
@@ -175,7 +181,7 @@ function addResult(
   const isConvertedSince = conversion?.state === 'done' && conversion.at > at;
   entry.untriedFile = finding === 'untried-data' && !isConvertedSince ? { by, at, finding, reason } : undefined;
   // A run that only switches the key off does nothing for a file that needs it.
-  const isListed = file !== undefined && ledger.filesOf(entry).some(({ path }) => path === files.pathOf(file));
+  const isListed = file !== undefined && isStillListed(ledger, entry, files.pathOf(file), finding);
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   // The ledger itself knows whether a statement is still missing.

@@ -254,4 +254,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 0,
     steps: ['check', 'revert source 2', 'migrate', 'check'],
   },
+  {
+    name: 'the row of a converted file gets a key that cannot decrypt it',
+    theme: 'lists',
+    victim: 'fixed-aes',
+    start: 4,
+    steps: ['edit row order aes', 'migrate --allow-plaintext --cut-over'],
+  },
 ];
