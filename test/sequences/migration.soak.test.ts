@@ -13,6 +13,9 @@ import { type Sequence, THEMES } from './themes.ts';
 
 const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? randomInt(2 ** 31));
 const SEQUENCES = 300;
+/** About a third of the sequences destroy a key, so some seeds need a few more than `SEQUENCES`. */
+const DESTROYING_SEQUENCES = 100;
+const MAX_SEQUENCES = 400;
 const REPORT_EVERY = 25;
 const MAX_FAILURES = 20;
 /** The search ends at its first failure, so only a fault that it misses takes this many. */
@@ -44,7 +47,9 @@ it(
       comparesScreens: true,
       isEnough(passed) {
         if (passed.length % REPORT_EVERY === 0) report(figuresOf(passed));
-        return failures >= MAX_FAILURES || passed.filter(editsAndMigrates).length >= SEQUENCES;
+        const counted = passed.filter(editsAndMigrates);
+        if (failures >= MAX_FAILURES || counted.length >= MAX_SEQUENCES) return true;
+        return counted.length >= SEQUENCES && destroying(counted) >= DESTROYING_SEQUENCES;
       },
       onFailure({ sequence, error }) {
         failures += 1;
@@ -55,7 +60,7 @@ it(
     report(figuresOf(result.passed));
     requireNoFailure(result, SEED);
     expect(counted.length).toBeGreaterThanOrEqual(SEQUENCES);
-    expect(destroying(counted)).toBeGreaterThanOrEqual(counted.length / 3);
+    expect(destroying(counted)).toBeGreaterThanOrEqual(DESTROYING_SEQUENCES);
   },
   TIMEOUT_MS,
 );
