@@ -1,9 +1,10 @@
 /** What the oracle knows about the keys of a store. It reads and changes them in the folder of a simulated HSM. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKA, CKK, CKO, CKU } from '../../src/adapters/pkcs11/module/constants.ts';
 import { CLOUDHSM_PIN, cloudhsmPersonality } from '../../src/simulators/cluster/cloudhsm-personality.ts';
+import { ClusterStore } from '../../src/simulators/cluster/cluster-store.ts';
 import { FLAG } from '../../src/simulators/pkcs11/attributes.ts';
 import { type PackedObject, packObject } from '../../src/simulators/pkcs11/packed-object.ts';
 import { GENERIC_PERSONALITY } from '../../src/simulators/pkcs11/personality.ts';
@@ -66,7 +67,20 @@ export const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('h
 const labelOf = (object: PackedObject): string => Buffer.from(object.value(CKA.LABEL) ?? []).toString();
 const liveObjects = (stateDir: string): readonly PackedObject[] =>
   objectsIn(stateDir).filter(({ isDeleted }) => !isDeleted);
-const serialIn = (stateDir: string): string => readFileSync(join(stateDir, 'serial'), 'utf8').trim();
+
+/** A single HSM has its serial number in a file, and a cluster has it in its record. */
+function serialIn(stateDir: string): string {
+  const path = join(stateDir, 'serial');
+  if (existsSync(path)) return readFileSync(path, 'utf8').trim();
+  const cluster = new ClusterStore(stateDir, () => {
+    throw new Error(`${stateDir} holds neither an HSM nor a cluster.`);
+  });
+  try {
+    return cluster.read().serial;
+  } finally {
+    cluster.close();
+  }
+}
 
 export const privateKeyOf = (pkcs8: Uint8Array): KeyObject =>
   createPrivateKey({ key: Buffer.from(pkcs8), format: 'der', type: 'pkcs8' });
