@@ -105,7 +105,7 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   return ledger.noteDevice(device, by, isMeant || !isReverse);
 }
 
-/** The key that has decrypted a file keeps it, even if the row names another key now. */
+/** A converted file still needs the key that decrypted it, even if its row names another key now. */
 function isStillListed(ledger: Ledger, entry: KeyEntry, path: string, finding: Finding): boolean {
   if (finding !== 'untried-data' && ledger.files.hasListedResult(path)) return true;
   return ledger.filesOf(entry).some((file) => file.path === path);
