@@ -87,8 +87,8 @@ it.each(DESTRUCTIONS)('finds among all jobs that $name', (fault) => findFault(fa
 
 const verbOf = (step = ''): string | undefined => step.split(' ')[0];
 
-// These faults need a certain store, key and kind of step, and some need `finish` or a job that has not begun.
-// The other sequences would only cost time.
+// These faults need a certain store, key and kind of step, and some need `finish`, `resume` or a job that has not
+// begun. The other sequences would only cost time.
 it.each(MIGRATION_FAULTS)(
   'finds in its job that $name',
   (fault) => {
@@ -99,6 +99,7 @@ it.each(MIGRATION_FAULTS)(
       each.victim === victim &&
       (start > 0 || each.start === 0) &&
       each.steps.includes('finish') === steps.includes('finish') &&
+      (!steps.includes('resume retire') || each.steps.includes('resume retire')) &&
       each.steps.some((step) => verbOf(step) === verbOf(steps[0]));
     return findFault(fault, all.filter(isAlike));
   },
