@@ -50,6 +50,7 @@ export const shared: ViteUserConfig = {
       'test/support/runner/extra-certificates.ts',
       'test/support/runner/file-setup.ts',
       'test/support/runner/property-seed.ts',
+      'test/support/runner/wake-thread-pool.ts',
     ],
     unstubEnvs: true,
     env: {
