@@ -167,3 +167,7 @@ export const arrivalOf = ({ role }: ActionSpec): { readonly like: string; readon
 /** True if the action creates something, or changes a key in a way that its `undo` takes back. */
 export const isUndoable = ({ effect, undo }: ActionSpec): boolean =>
   effect === 'create' || (effect === 'change' && undo !== undefined);
+
+/** True if one of these steps copies a key with all its versions. Its locator names only the oldest version. */
+export const copiesVersions = (steps: readonly { readonly spec: ActionSpec }[]): boolean =>
+  steps.some(({ spec }) => spec.takesVersions === true && spec.establishes === 'copy');

@@ -141,7 +141,9 @@ export class SavedPlan {
 
   surveyed(keys: readonly SurveyedKey[]): void {
     const named = new Set(this.appeared.map(({ label }) => label));
-    for (const { record } of keys)
+    // A version that was added while its run was interrupted has moved with its key.
+    const untouched = keys.filter(({ record, route }) => record.versionOf === undefined || route !== 'nothing');
+    for (const { record } of untouched)
       if (!this.#open.has(locatorName(record.locator)) && !named.has(record.label || `id ${record.id}`))
         this.appeared.push({ label: record.label || shownName(record), reason: APPEARED });
     for (const { record, route } of keys) if (route === 'nothing') this.#open.delete(locatorName(record.locator));
@@ -205,7 +207,8 @@ export class SavedPlan {
     const { head, stages } = this.#plan;
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
-    const pin = oldKeys === undefined ? pinOf(saved) : { ...pinOf(saved), objection: () => null };
+    const strict = pinOf(saved, playbook.each);
+    const pin = oldKeys === undefined ? strict : { ...strict, objection: () => null };
     this.#pins.push(pin);
     const place = { digest: head.digest, stage: stages.indexOf(saved) };
     return {

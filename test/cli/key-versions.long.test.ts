@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { STORES } from '../sequences/stores.ts';
+import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 
 class Fixture extends MigrationFixture {
@@ -63,6 +64,15 @@ describe('into an HSM', () => {
     const check = await fixture.keyferry('check');
     expect(check.code).toBe(5);
     for (const label of others.split(', ')) expect(check.stdout).toMatch(new RegExp(`^${label} `, 'm'));
+  });
+
+  test('a saved plan moves its versions of a key that was rotated since, and names the new one', async () => {
+    const fixture = new Fixture('pkcs11');
+    fixture.create('orders', 1);
+    await fixture.json(0, 'migrate', '--out', 'move.plan');
+    fixture.rotate('source', 'orders');
+    expect((await fixture.migrate(4, 'move.plan')).appeared).toMatchObject([{ examples: ['orders:v2'] }]);
+    expect(await fixture.labels('target')).toEqual(['orders']);
   });
 
   test('two versions cannot get one label', async () => {
@@ -146,6 +156,50 @@ describe('into another Vault', () => {
     fixture.rotate('source', 'orders');
     expect((await fixture.migrate(4, 'again.plan')).waitingFor[0]?.text).toMatch(/orders:v4.*make a new plan/);
     expect(fixture.materials('target', 'orders')).toHaveLength(3);
+  });
+
+  test.each([
+    ['has no copy', false],
+    ['has a copy of its first version', true],
+  ])('a saved plan refuses a key that %s and was rotated since, and a new plan moves it', async (_name, hasCopy) => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 1);
+    if (hasCopy) await fixture.migrate(0);
+    const before = fixture.materials('target', 'orders');
+    fixture.rotate('source', 'orders');
+    fixture.create('other', 1);
+    await fixture.json(0, 'migrate', '--out', 'move.plan');
+    fixture.rotate('source', 'orders');
+    const refused = await fixture.migrate(3, 'move.plan');
+    expect(refused.stages[0]?.blocked[0]?.reason).toContain('its latest version was 2 and is 3');
+    expect(fixture.materials('target', 'orders')).toEqual(before);
+    expect(fixture.materials('target', 'other')).toHaveLength(1);
+
+    await fixture.json(0, 'migrate', '--out', 'again.plan');
+    await fixture.migrate(0, 'again.plan');
+    expect(fixture.materials('target', 'orders')).toEqual(fixture.materials('source', 'orders'));
+  });
+
+  test('the saved plan of the playbook refuses a key that was rotated since', async () => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 1);
+    await fixture.json(0, 'plan', 'vault-to-vault', '--out', 'move.plan');
+    fixture.rotate('source', 'orders');
+    const { stdout } = await fixture.keyferry('run', 'move.plan', '--yes', '--items');
+    expect(stdout).toContain('its latest version was 1 and is 2');
+    expect(fixture.materials('target', 'orders')).toBeUndefined();
+  });
+
+  test('a version that a resumed run takes along is not called untouched', async () => {
+    const fixture = new Fixture('vault');
+    fixture.create('orders', 1);
+    await fixture.json(0, 'migrate', '--out', 'move.plan');
+    const signals = [{ signal: 'SIGKILL', kind: 'outcome', nth: 1 }] as const;
+    const killed = await startCli(['migrate', 'move.plan', '--yes'], { cwd: fixture.dir, signals }).result;
+    expect(killed.signal).toBe('SIGKILL');
+    fixture.rotate('source', 'orders');
+    expect((await fixture.migrate(0, 'move.plan')).appeared).toEqual([]);
+    expect(fixture.materials('target', 'orders')).toHaveLength(2);
   });
 });
 

@@ -1,6 +1,6 @@
 /** Finds out what has changed on the devices since a plan was made. */
 
-import { arrivalOf } from '../../device/action-spec.ts';
+import { arrivalOf, copiesVersions } from '../../device/action-spec.ts';
 import type { BoundDevice, Outputs } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -21,7 +21,7 @@ import { HIDDEN, RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
-import type { Playbook, Scope } from '../../playbook/model.ts';
+import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { decideItems } from '../decide-items.ts';
 import type { MakePlanOptions } from '../make-plan.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';
@@ -204,7 +204,7 @@ async function compareKeys(
     if (key !== undefined) {
       const text = key.isAmbiguous
         ? 'another object has the same class, type, id and label, and the two cannot be told apart'
-        : keyDifference(record, key.record);
+        : keyDifference(record, key.record, playbook.each);
       return text === null ? null : { text, isSameKey: !key.isAmbiguous };
     }
     const namesake = byName.get(locatorName(record.locator));
@@ -222,8 +222,8 @@ async function compareKeys(
 const mayBe = (planned: KeyRecord, { locator, kcv }: KeyRecord): boolean =>
   planned.locator.fingerprint !== null && locator.fingerprint === null && !isOtherKcv(planned.kcv, kcv);
 
-/** Returns how the key has changed, or null if it has not. */
-export function keyDifference(planned: KeyRecord, record: KeyRecord): string | null {
+/** Returns how the key has changed for these steps, or null if it has not. */
+export function keyDifference(planned: KeyRecord, record: KeyRecord, steps: readonly Step[]): string | null {
   const changes: string[] = [];
   const compare = (name: string, was: unknown, is: unknown): void => {
     if (was !== is) {
@@ -234,6 +234,9 @@ export function keyDifference(planned: KeyRecord, record: KeyRecord): string | n
   compare('its length', planned.bits || record.bits, record.bits);
   compare('its curve', planned.curve ?? record.curve, record.curve);
   compare('its KCV', planned.kcv, record.kcv);
+  // The new version would move with its key, although nobody has seen it in the plan.
+  if (planned.versions !== undefined && copiesVersions(steps))
+    compare('its latest version', planned.versions.latest, record.versions?.latest);
   for (const name of ATTRIBUTE_NAMES) {
     compare(kebabName(name), planned.attributes[name], record.attributes[name]);
   }

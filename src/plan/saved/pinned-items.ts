@@ -4,6 +4,7 @@ import { newNameInWords } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { releaseField } from '../../plan-model/release-field.ts';
+import type { Step } from '../../playbook/model.ts';
 import { fileDifference, keyDifference } from './compare-inventory.ts';
 import type { Pin } from './pin.ts';
 
@@ -27,12 +28,13 @@ interface SavedItems {
   names?: ReadonlySet<string>;
 }
 
-export function pinOf(stage: SavedStage): Pin {
+/** `steps` has the steps that the playbook of the stage takes for each item. */
+export function pinOf(stage: SavedStage, steps: readonly Step[]): Pin {
   const held = { savedItems: savedItemsOf(stage) };
   return {
     head: stage.plan.head,
     mayExpose: mayExpose(stage),
-    objection: (item) => objectionTo(item, held.savedItems),
+    objection: (item) => objectionTo(item, held.savedItems, steps),
     keepsId: ({ key }) => hasOldId(held.savedItems, key),
     missingFrom: (present) => missingItems(held.savedItems, present),
     release: () => releaseField(held, 'savedItems'),
@@ -49,7 +51,11 @@ function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {
   return saved?.source.kind === 'key' && promised.has(saved) && saved.source.newName?.id === undefined;
 }
 
-function objectionTo(item: PlanItem, savedItems: SavedItems): Pick<PlanItem, 'action' | 'reason'> | null {
+function objectionTo(
+  item: PlanItem,
+  savedItems: SavedItems,
+  steps: readonly Step[],
+): Pick<PlanItem, 'action' | 'reason'> | null {
   if (item.action === 'duplicate' || item.action === 'skip') return null;
   const saved = savedItems.byKey.get(item.key);
   if (saved === undefined) {
@@ -60,7 +66,7 @@ function objectionTo(item: PlanItem, savedItems: SavedItems): Pick<PlanItem, 'ac
   }
   if (item.action === 'block') return null;
   if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
-  const how = differenceOf(saved.source, item.source);
+  const how = differenceOf(saved.source, item.source, steps);
   return how === null ? null : changed(how);
 }
 
@@ -72,11 +78,11 @@ function missingItems({ promised }: SavedItems, present: readonly PlanItem[]): r
   return unseen.filter((item) => !found.has(nameOf(item)));
 }
 
-function differenceOf(was: PlanItem['source'], is: PlanItem['source']): string | null {
+function differenceOf(was: PlanItem['source'], is: PlanItem['source'], steps: readonly Step[]): string | null {
   if (was.kind === 'file' && is.kind === 'file') return fileDifference(was, is);
   if (was.kind !== 'key' || is.kind !== 'key') return 'it is another kind of item';
   if (was.mechanism !== undefined && was.mechanism !== is.mechanism)
     return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
   if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
-  return keyDifference(was.record, is.record);
+  return keyDifference(was.record, is.record, steps);
 }

@@ -2,7 +2,7 @@
  * Compares all keys of a run with their sources again, for `keyferry verify`, and records the result in the journal.
  */
 
-import type { Fact } from '../../device/action-spec.ts';
+import { copiesVersions, type Fact } from '../../device/action-spec.ts';
 import { isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
@@ -199,7 +199,7 @@ async function earlierCopies(
 async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: EarlierCopy): Promise<Result> {
   const { source } = stored.item;
   if (copy === null) {
-    const versions = hasMovedVersions(run) ? ' with all versions of its source' : '';
+    const versions = copiesVersions(run.playbook.each) ? ' with all versions of its source' : '';
     const message = `"${itemName(stored.item)}" was on the target before the run, but no longer exists there${versions}`;
     return { verification: null, error: new KeyferryError('key-not-found', message) };
   }
@@ -295,7 +295,12 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
     if (compared.error === null) throw error;
     return null;
   });
-  if (weakness === null && planned !== null && compared.verification?.result === 'same' && hasMovedVersions(run))
+  if (
+    weakness === null &&
+    planned !== null &&
+    compared.verification?.result === 'same' &&
+    copiesVersions(run.playbook.each)
+  )
     return await (await import('./verify-versions.ts')).verifyVersions(run, planned, target, compared);
   if (weakness === null) return compared;
   const { name } = boundDevice(run.devices, device).settings;
@@ -303,10 +308,6 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
   const hint = 'Correct this on the device, then verify again.';
   return { ...compared, error: new KeyferryError('attribute-mismatch', `${message}. ${hint}`, { hint }) };
 }
-
-/** True if each item of the run is a key with all its versions. Its locator names only the oldest version. */
-const hasMovedVersions = ({ playbook }: Verifying): boolean =>
-  playbook.each.some(({ spec }) => spec.takesVersions === true && spec.establishes === 'copy');
 
 async function compareMaterial(
   run: Verifying,

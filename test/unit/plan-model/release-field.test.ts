@@ -32,7 +32,7 @@ test('a released plan keeps its head, and refuses to show or copy its items', as
 
 test('a released pin answers no question', async () => {
   const plan = await aPlan();
-  const pin = pinOf(moveStageOf(plan));
+  const pin = pinOf(moveStageOf(plan), []);
   expect(pin.missingFrom([])).toEqual(plan.items);
   pin.release();
   expect(() => pin.missingFrom([])).toThrow(RELEASED);
@@ -41,7 +41,7 @@ test('a released pin answers no question', async () => {
 
 test('the items leave the memory while their plan and its pin are still in use', async () => {
   const plan = await aPlan();
-  const pin = pinOf(moveStageOf(plan));
+  const pin = pinOf(moveStageOf(plan), []);
   const references = [new WeakRef(plan.items), ...plan.items.map((item) => new WeakRef(item))];
   pin.release();
   releaseItems(plan);
