@@ -1,9 +1,12 @@
 /** Says how to go on when a listed file keeps a key. Nothing in this file decides whether a key may go. */
+
 import { isKind } from '../device/adapter.ts';
+import { undoByHand } from '../device/built-in/file-record.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import type { ManifestRows } from '../ledger/manifest-rows.ts';
+import { rollbacksOf } from '../ledger/way-back.ts';
 import type { CopyTrials, Trial } from './copy-trials.ts';
 import type { FileContext } from './listed-data.ts';
 
@@ -59,3 +62,7 @@ export function whyNoSample(
     return `it has not been re-encrypted, and ${refusal}; ${adviceFor(file, key, context)}`;
   return `${refusal}; copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
 }
+
+/** `runs` has the runs that have put the result in place, as far as the state directory knows them. */
+export const wayToOldFile = (path: string, runs: readonly string[]): string =>
+  runs.length === 0 ? undoByHand(path) : `put the old file back with: ${rollbacksOf(runs)}`;

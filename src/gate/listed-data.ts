@@ -14,7 +14,7 @@ import { statIfThere } from '../storage/read-file.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { adviceFor, adviceForResult, lateWrite, otherListOf, whyNoSample } from './file-advice.ts';
+import { adviceFor, adviceForResult, lateWrite, otherListOf, wayToOldFile, whyNoSample } from './file-advice.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { Copy } from './find-substitute.ts';
 import type { OldKey } from './old-key.ts';
@@ -254,9 +254,10 @@ export class ListedData {
         if (!('reason' in reading)) continue;
         // Older runs than the last cut-over and its conversion may belong to an earlier migration.
         const runs = files.writersOf([file.path]).slice(0, 2);
-        const undo =
-          runs.length === 0 ? 'roll back its cut-over first' : `first put the old file back with: ${rollbacksOf(runs)}`;
-        return { file: file.path, reason: `${file.path} is encrypted with the copy; ${undo}` };
+        return {
+          file: file.path,
+          reason: `${file.path} is encrypted with the copy; first ${wayToOldFile(file.path, runs)}`,
+        };
       }
     return { read: readers, sampled: new Readers() };
   }
@@ -388,8 +389,7 @@ async function readingOfResult(
   const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices, { current });
   if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
   const commit = ledger.files.writersOf([path]).slice(0, 1);
-  if (commit.length === 0) return { reason };
-  return { reason: `${reason}; if that key is lost for good, put the old file back with: ${rollbacksOf(commit)}` };
+  return { reason: `${reason}; if that key is lost for good, ${wayToOldFile(path, commit)}` };
 }
 
 /** A later migration has taken over the file, so one of the keys of that migration must read it. */

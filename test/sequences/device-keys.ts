@@ -126,9 +126,9 @@ export function readHsm(stateDir: string): DeviceContents {
 export const deleteFromHsm = (stateDir: string, label: string): void =>
   rewrite(stateDir, label, (object) => packObject(object, true));
 
-/** Lets the keys with this label decrypt, as the tools of a vendor can. */
-export const switchOnInHsm = (stateDir: string, label: string): void =>
-  rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES.decrypt })));
+/** Gives the keys with this label a use, as the tools of a vendor can. */
+export const switchOnInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
+  rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES[use] })));
 
 /** Gives the keys with this label the form in which the samples of some vendors create them. */
 export function makeUnmodifiable(stateDir: string, label: string): void {

@@ -215,6 +215,22 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     steps: ['revert home 3', 'replace target', 'finish'],
     left: 2,
   },
+  {
+    name: 'the new HSM is lost after the cut-over, and the state directory has no run to roll back',
+    theme: 'files',
+    victim: 'fixed-aes',
+    start: 0,
+    steps: ['migrate --allow-plaintext --cut-over', 'revert home 1', 'empty target', 'finish'],
+    left: 2,
+  },
+  {
+    name: 'the new HSM and the state directory are lost after step 2',
+    theme: 'files',
+    victim: 'aes',
+    start: 6,
+    steps: ['revert home 7', 'empty target', 'finish'],
+    left: 2,
+  },
 ];
 
 /** At the end of these sequences, the screens have contradicted each other, or have led in a circle. */

@@ -2,9 +2,10 @@
  * Follows the screens of `migrate` and `check` until the old device can go. The operator leaves behind only what the
  * target cannot hold, and consents only to the loss of uses and restrictions that it does not have.
  */
-import { rmSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import type { Said } from '../support/cli/cli-in-process.ts';
 import { switchOnInHsm } from './device-keys.ts';
+import type { Fixture } from './fixture.ts';
 import type { Operator } from './operator.ts';
 import { editPapers } from './papers.ts';
 import type { Referee } from './referee.ts';
@@ -39,16 +40,31 @@ export async function followScreens(referee: Referee, operator: Operator, habits
     for (const step of steps) {
       fixture.transcript.push(step);
       if (step.startsWith('keyferry ')) await typePrinted(referee, operator, step);
-      else if (/^(edit|discard|switch on) /.test(step)) {
-        if (step.startsWith('edit')) editPapers(fixture, step);
-        else if (step.startsWith('switch on')) switchOnInHsm(fixture.path('source'), step.slice('switch on '.length));
-        else rmSync(step.slice('discard '.length));
+      else if (BY_HAND.test(step)) {
+        doByHand(fixture, step);
         referee.noteAccident();
       } else await operator.perform(step);
       onStep?.(step);
     }
   }
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
+}
+
+const BY_HAND = /^(edit|discard|switch on|let encrypt|put back) (.*)/;
+
+function doByHand(fixture: Fixture, step: string): void {
+  const [, verb, subject = ''] = BY_HAND.exec(step) ?? [];
+  if (verb === 'edit') editPapers(fixture, step);
+  if (verb === 'discard') rmSync(subject);
+  if (verb === 'switch on') switchOnInHsm(fixture.path('source'), subject, subject.endsWith('ec') ? 'sign' : 'decrypt');
+  if (verb === 'let encrypt') switchOnInHsm(fixture.path('target'), subject, 'encrypt');
+  if (verb === 'put back') putBack(subject);
+}
+
+/** Undoes the cut-over of one file by hand. */
+function putBack(path: string): void {
+  rmSync(`${path}.reencrypted.json`);
+  renameSync(`${path}.original`, path);
 }
 
 /** A rollback of files may ask the operator to switch their old key on by hand. The next round repeats it. */
@@ -90,6 +106,10 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (losses.length > 0 && !isToken(fixture.kindOf('target')))
     steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), ...losses])].join()}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
+  if (!steps.some((step) => step.startsWith('keyferry rollback'))) {
+    for (const label of new Set(screen.match(ONLY_DECRYPTS))) steps.push(`let encrypt ${label}`);
+    for (const path of new Set(screen.match(FILE_OF_LOST_DEVICE))) steps.push(`put back ${path}`);
+  }
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
   if (screen.includes('rsa-oaep-sha256 into the column new-algorithm')) steps.push('edit algorithm add');
   if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
@@ -110,7 +130,9 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
-const FORGOTTEN_USES = /switch these uses on again with the tools of the device/;
+const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
+const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
+const FILE_OF_LOST_DEVICE = /(?<=no open device has the serial .* give )\S+(?=\.original its old name)/g;
 const FILE_IN_THE_WAY =
   /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not (?:a CSR|the public key))/g;

@@ -9,6 +9,7 @@ import {
   hasRecordedName,
   isFormerKey,
   type ReencryptionRecord,
+  undoByHand,
 } from '../../device/built-in/file-record.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
@@ -110,7 +111,7 @@ export async function judgeEarlierResult(path: string, row: BoundRow, run: Run):
       state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key',
     );
   if (state === 'ready') return null;
-  return block(`a result under another new key has replaced it; ${ROLL_BACK}`);
+  return block(`a result under another new key has replaced it; ${rollBack(path)}`);
 }
 
 const asListed = ({ oldKey, algorithm, iv, aad, sha256, newAlgorithm = '', encoding = '' }: BoundRow): Row => ({
@@ -118,7 +119,8 @@ const asListed = ({ oldKey, algorithm, iv, aad, sha256, newAlgorithm = '', encod
   oldKey: oldKey.locator,
 });
 
-const ROLL_BACK = 'roll back the run that put the result in place first';
+const rollBack = (path: string): string =>
+  `roll back the run that put the result in place first; if that run is lost, ${undoByHand(path)}`;
 
 /** The old manifest has the same paths, and often the same names of keys. Its IVs would spoil each first block. */
 function judgeLaterMigration(row: BoundRow, { original, result }: ReencryptionRecord, isUnchanged: boolean): Finding {
@@ -172,7 +174,8 @@ async function judgeUnusable(
     ? `restore ${original} from a backup, or undo the change of the row if it was a mistake`
     : `restore the lost key from a backup of its HSM, or ${original} from a backup`;
   const refuse = (obstacle: string): Finding => block(`it cannot be used (${why}), and ${obstacle}`);
-  if (inPlace !== null && !isOpen(record, devices)) return block(`a result has replaced it, and ${why}; ${ROLL_BACK}`);
+  if (inPlace !== null && !isOpen(record, devices))
+    return block(`a result has replaced it, and ${why}; ${rollBack(path)}`);
   if (inPlace !== null && !(await isFile(original, inPlace.original)))
     return refuse(`${original} is missing or has changed; ${remedy}`);
   if (hasIvOfOtherVersion(row, record))

@@ -104,8 +104,12 @@ async function keyProblems(
   if (record.type !== DATA_CIPHERS[algorithm].keyType)
     return [`${what} is ${record.type}, which ${algorithm} cannot use`];
   const missing = usage.filter((use) => record.attributes[use as keyof KeyAttributes] !== true);
+  // The successor of a key that only decrypts cannot encrypt either.
+  const remedy = missing.includes('encrypt')
+    ? '; allow that with the tools of the device, or name another key in the column new-key'
+    : '';
   return [
-    ...(missing.length === 0 ? [] : [`${what} may not ${missing.join(' or ')}`]),
+    ...(missing.length === 0 ? [] : [`${what} may not ${missing.join(' or ')}${remedy}`]),
     ...(limit !== null && size - GCM_TAG_BYTES > limit
       ? [`${name} accepts at most ${limit.toLocaleString('en-US')} bytes of ${algorithm} in one call`]
       : []),

@@ -113,3 +113,7 @@ export function isFormerKey(record: ReencryptionRecord, key: Locator): boolean {
   if (hasRecordedName(record.original, key) || hasRecordedName(record.result, key)) return false;
   return earlierRecords(record).some(({ original }) => hasRecordedName(original, key));
 }
+
+/** Says how people undo a cut-over whose run is lost. They keep the result, in case the old file is unreadable. */
+export const undoByHand = (path: string): string =>
+  `move the file and its .reencrypted.json to another folder, and give ${path}.original its old name`;

@@ -174,16 +174,21 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
   ];
 }
 
-/** No playbook adopts a successor for a key without a use, so only the tools of the device lead on. */
+/** A key without a use gets neither a proven copy nor a successor, so only the tools of the device lead on. */
 function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const labels: string[] = [];
   for (const object of objects) {
-    if (!('key' in object) || object.result.finding !== 'other-key' || isCleared(object.result)) continue;
-    if (object.key.uses.length === 0 && !ledger.find(object.key)?.isSwitchedOff) labels.push(shownName(object.key));
+    if (!('key' in object) || object.key.uses.length > 0 || isCleared(object.result)) continue;
+    const { finding } = object.result;
+    const { locator } = object.key;
+    // Other objects, such as stored secrets, often have no use from the start.
+    const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
+    if ((finding === 'other-key' || isMissingKey) && !ledger.find(object.key)?.isSwitchedOff)
+      labels.push(shownName(object.key));
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. Use the state directory of the migration. If it is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt the successors.`,
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
   ];
 }
 

@@ -119,7 +119,8 @@ describe('a manifest with bad files', () => {
       'file-iv': 'files.csv:6: aes-cbc needs an IV of 16 bytes, and the row has 2 bytes',
       'file-no-key': 'files.csv:7:13: the row names no key',
       'file-unknown-key': expect.stringContaining('no secret or private key with the label or id "nobody"'),
-      'file-usage': 'files.csv:9: the key "only-decrypts" on target may not encrypt',
+      'file-usage':
+        'files.csv:9: the key "only-decrypts" on target may not encrypt; allow that with the tools of the device, or name another key in the column new-key',
       'file-algorithm': 'files.csv:10: keyferry does not know the algorithm aes-cbcc; did you mean aes-cbc?',
       'file-wrong-type': expect.stringContaining('is aes, which des3-cbc cannot use'),
       'file-missing': 'files.csv:14: there is no file file-missing',
