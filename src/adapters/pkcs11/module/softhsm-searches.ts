@@ -6,34 +6,10 @@
 import { boolOf } from './attribute-codec.ts';
 import { CKA } from './constants.ts';
 import type { Attribute, Cryptoki, Handle, TokenInfo } from './cryptoki.ts';
+import { Turns } from './turns.ts';
 
 export const isSoftHsm = ({ manufacturer }: Pick<TokenInfo, 'manufacturer'>): boolean =>
   manufacturer.startsWith('SoftHSM');
-
-type CallKind = 'search' | 'write';
-
-/** Calls of one kind may overlap. Each call waits for all earlier calls of the other kind. */
-class Turns {
-  #kind: CallKind = 'search';
-  #start: Promise<unknown> = Promise.resolve();
-  #calls = new Set<Promise<unknown>>();
-
-  async take<T>(kind: CallKind, call: () => Promise<T>): Promise<T> {
-    if (kind !== this.#kind) {
-      this.#kind = kind;
-      this.#start = Promise.allSettled(this.#calls);
-      this.#calls = new Set();
-    }
-    const calls = this.#calls;
-    const result = this.#start.then(call);
-    calls.add(result);
-    try {
-      return await result;
-    } finally {
-      calls.delete(result);
-    }
-  }
-}
 
 const tokenFlagIn = (template: readonly Attribute[]): boolean | undefined =>
   boolOf(template.find(({ type }) => type === CKA.TOKEN)?.value ?? null);
@@ -43,7 +19,7 @@ const tokenFlagIn = (template: readonly Attribute[]): boolean | undefined =>
  * CKA_TOKEN = false finds only stored objects, which are damaged or not finished.
  */
 export function withSafeSearches(module: Cryptoki): Cryptoki {
-  const turns = new Turns();
+  const turns = new Turns<'search' | 'write'>();
   const sessionObjects = new Set<Handle>();
   const remember = (handle: Handle, template: readonly Attribute[]): Handle => {
     if (tokenFlagIn(template) !== true) sessionObjects.add(handle);

@@ -20,6 +20,7 @@ import {
 } from '../module/cryptoki.ts';
 import { readAttributes } from './attribute-reader.ts';
 import type { FunctionName, MemorySlice, ModuleFunctions } from './module-functions.ts';
+import { FIND_AT_ONCE, SearchTurns } from './search-turns.ts';
 
 /** Flags of pkcs11-base §3. */
 const RW_SESSION = 0x2;
@@ -32,7 +33,6 @@ const SLOT_INFO_BYTES = 112;
 const FLAGS_AT = 96;
 /** Some modules return CK_UNAVAILABLE_INFORMATION with 32 bits. */
 const UNAVAILABLE = 0xffff_ffff;
-const FIND_AT_ONCE = 1000;
 const MECHANISMS_AT_ONCE = 1000;
 /**
  * Larger than any wrapped key. RSA-16384 produces 2 kB. The PKCS#8 form of an RSA-4096 key under AES-KWP has 2.4 kB.
@@ -45,6 +45,7 @@ export class NativeCryptoki implements Cryptoki {
   readonly #libraryParameters: string | undefined;
   /** All session objects that this process can see, because only the process that creates them can use them. */
   readonly #sessionObjects = new Set<Handle>();
+  readonly #searches = new SearchTurns();
 
   constructor(functions: ModuleFunctions, libraryParameters: string | undefined) {
     this.#functions = functions;
@@ -189,11 +190,11 @@ export class NativeCryptoki implements Cryptoki {
     });
   }
 
-  async findObjects(
-    session: Handle,
-    template: readonly Attribute[],
-    limit = Number.POSITIVE_INFINITY,
-  ): Promise<Handle[]> {
+  findObjects(session: Handle, template: readonly Attribute[], limit = Number.POSITIVE_INFINITY): Promise<Handle[]> {
+    return this.#searches.take(template, limit, () => this.#search(session, template, limit));
+  }
+
+  async #search(session: Handle, template: readonly Attribute[], limit: number): Promise<Handle[]> {
     return await this.#functions.withMemory(async (memory) => {
       const [count, handles] = [memory.ulongs(0), memory.room(8 * FIND_AT_ONCE)];
       await this.#functions.call('C_FindObjectsInit', session, memory.template(template), template.length);
