@@ -21,18 +21,18 @@ type Search = () => Promise<Handle[]>;
 export class SearchTurns {
   readonly #turns = new Turns<'lookup' | symbol>();
   readonly #lookups = new Set<Promise<Handle[]>>();
-  /** Counts the lookups that may have left handles behind, because very many objects have the same name. */
-  #longLookups = 0;
+  /** Counts the lookups that may have left handles behind: they failed, or very many objects have the same name. */
+  #untidyLookups = 0;
 
   /** May call `search` twice. */
   async take(template: readonly Attribute[], limit: number, search: Search): Promise<Handle[]> {
     const namesKey = template.some(({ type, value }) => IDENTIFYING.has(type) && value.length > 0);
     if (namesKey && limit >= FIND_AT_ONCE) {
-      const longBefore = this.#longLookups;
+      const untidyBefore = this.#untidyLookups;
       const handles = await this.#turns.take('lookup', () => this.#lookUp(search));
-      // A lookup that is still running may turn out to be a long one.
+      // A lookup that is still running may yet turn out to have left handles behind.
       await Promise.allSettled(this.#lookups);
-      if (this.#longLookups === longBefore) return handles;
+      if (this.#untidyLookups === untidyBefore) return handles;
     }
     return await this.#turns.take(Symbol('alone'), search);
   }
@@ -42,8 +42,11 @@ export class SearchTurns {
     this.#lookups.add(lookup);
     try {
       const handles = await lookup;
-      if (handles.length >= FIND_AT_ONCE) this.#longLookups += 1;
+      if (handles.length >= FIND_AT_ONCE) this.#untidyLookups += 1;
       return handles;
+    } catch (error) {
+      this.#untidyLookups += 1;
+      throw error;
     } finally {
       this.#lookups.delete(lookup);
     }

@@ -11,7 +11,7 @@ const BY_LABEL = [...BY_CLASS, { type: CKA.LABEL, value: Buffer.from('payments')
 /** Searches as through Caml Crush. test/modules/shared-results.soak.test.ts has the real proxy. */
 function searcherWithOneList(pause: () => Promise<unknown>) {
   let list: bigint[] = [];
-  return async (matches: readonly bigint[], limit: number): Promise<bigint[]> => {
+  return async (matches: readonly bigint[], limit: number, breaksOff: boolean): Promise<bigint[]> => {
     const unread = [...matches];
     const found: bigint[] = [];
     await pause();
@@ -21,8 +21,10 @@ function searcherWithOneList(pause: () => Promise<unknown>) {
       if (list.length === 0) list = unread.splice(0);
       if (list.length === 0) break;
       found.push(...list.splice(0, Math.min(FIND_AT_ONCE, limit - found.length)));
+      if (breaksOff) break;
     }
     await pause();
+    if (breaksOff) throw new Error('broken off');
     return found;
   };
 }
@@ -32,21 +34,23 @@ test('each search gets exactly its own handles, in whichever order the calls arr
     template: fc.constantFrom(BY_CLASS, BY_LABEL, BY_LABEL),
     limit: fc.constantFrom(4, ALL, ALL),
     length: fc.constantFrom(0, 7, FIND_AT_ONCE, FIND_AT_ONCE + 1),
+    breaksOff: fc.constantFrom(false, false, true),
   });
   const requests = fc.array(request, { minLength: 2, maxLength: 5 });
   const property = fc.asyncProperty(fc.scheduler(), requests, async (scheduler, all) => {
     const pause = () => scheduler.schedule(Promise.resolve());
     const search = searcherWithOneList(pause);
     const turns = new SearchTurns();
-    const searches = all.map(async ({ template, limit, length }, number) => {
+    const searches = all.map(async ({ template, limit, length, breaksOff }, number) => {
       const matches = Array.from({ length }, (_, index) => BigInt(10_000 * number + index));
       await pause();
-      const found = await turns.take(template, limit, () => search(matches, limit));
-      expect(found.join()).toBe(matches.slice(0, limit).join());
+      const found = turns.take(template, limit, () => search(matches, limit, breaksOff));
+      if (breaksOff) await expect(found).rejects.toThrow('broken off');
+      else expect((await found).join()).toBe(matches.slice(0, limit).join());
     });
     await scheduler.waitFor(Promise.all(searches));
   });
-  await fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 test('lookups of single keys overlap, and each is made once', async () => {
