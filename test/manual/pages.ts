@@ -13,8 +13,8 @@ export const FIXTURES: PageFixtures = { ...WHOLE_JOB, ...RECIPES, ...MOVES, ...S
 export const RUN_ELSEWHERE: Readonly<Record<string, string>> = {
   'CONTRIBUTING.md': '.ci/run',
   'docs/benchmark.md': 'test/manual/npm-commands.soak.test.ts',
-  'docs/release.md': 'test/release/archive.long.test.ts',
-  'docs/1-start/install.md': 'test/release/archive.long.test.ts',
+  'docs/release.md': 'test/release/archive.soak.test.ts',
+  'docs/1-start/install.md': 'test/release/archive.soak.test.ts',
   'docs/2-move/other-hosts.md': 'test/integration/device-hosts/host-recipes.long.test.ts',
   'docs/3-replace/applications.md': 'test/applications/recipe.ts',
   'docs/7-automate/fleet.md': 'integrations/temporal/test/page.test.ts',

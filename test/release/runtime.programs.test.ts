@@ -12,7 +12,7 @@ const PLAIN = [
   '/lib64/ld-linux-x86-64.so.2',
 ];
 
-/** Writes a stub that answers as a program `node` does. archive.long.test.ts uses a real one. */
+/** Writes a stub that answers as a program `node` does. archive.soak.test.ts uses a real one. */
 function runtime(answer: object, license: string | null = 'Node.js is licensed for use as follows'): string {
   const dir = folderOfTest();
   mkdirSync(join(dir, 'bin'));

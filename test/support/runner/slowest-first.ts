@@ -8,7 +8,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const SLOWEST = [
   '.soak.test.ts',
   ...[
-    'release/archive',
     'recovery/crashes',
     'cli/package',
     'manual/commands',
@@ -25,7 +24,6 @@ const SLOWEST = [
     'integration/key-files/plaintext-secrets',
     'integration/several-computers/worker-command',
     'integration/kms/kms-rotate',
-    'integration/kms/kms-awscli',
     'recovery/faults',
     'playbook-runs',
     'cli/moved-project',

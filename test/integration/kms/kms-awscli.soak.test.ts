@@ -1,6 +1,7 @@
 /**
  * A whole session with imported key material, as an administrator would type it: Debian's aws program and openssl work
  * with `keyferry simulator serve kms`. Every request is signed, and its signature is checked.
+ * In CI, kms-successors.long.test.ts uses the aws program.
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';

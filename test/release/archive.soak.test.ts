@@ -21,7 +21,6 @@ import { commandsOf, type PrintedCommand } from '../manual/page.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';
-import { sized, soakTest } from '../support/runner/sizes.ts';
 import { folderOfFile } from '../support/runner/test-folders.ts';
 
 const dir = folderOfFile();
@@ -49,7 +48,7 @@ function run(cwd: string, command: string, env = {}): string {
 function type(cwd: string, { command, output }: PrintedCommand): string {
   const here = (text: string): string => text.replaceAll('linux-x64', PLATFORM);
   const screen = run(cwd, here(command));
-  const expected = output?.filter((line) => sized(!line.includes('temporal'), true)).map(here);
+  const expected = output?.map(here);
   if (expected !== undefined && !isShown(expected, screen)) expect(screen).toBe(expected.join('\n'));
   return screen;
 }
@@ -62,7 +61,7 @@ function cloneTo(folder: string): void {
 
 const [, building, , ...inRelease] = commandsOf('docs/release.md');
 const digesting = inRelease.pop() as PrintedCommand;
-const BUILD = `${building?.command.replace('/opt/node/bin/node', process.execPath)}${sized(' --no-fleet', '')}`;
+const BUILD = `${building?.command.replace('/opt/node/bin/node', process.execPath)}`;
 
 beforeAll(() => {
   cloneTo(clone);
@@ -149,17 +148,25 @@ test('the script refuses a used folder and uncommitted changes, and writes nothi
   expect(readdirSync(clone).filter((name) => name.startsWith('other'))).toEqual([]);
 });
 
+const sumsOf = (folder: string): string[] => readFileSync(join(folder, 'release/SHA256SUMS'), 'utf8').split('\n');
+
 // In CI, tarball.programs.test.ts shows that the bytes depend only on the files.
-soakTest('a build in another folder, by an account with other settings, has the same bytes', async () => {
+test('a build in another folder, by an account with other settings, has the same bytes', () => {
   const other = join(dir, 'elsewhere/second');
   cloneTo(other);
   run(other, `git config core.autocrlf true; umask 077; TZ=Asia/Tokyo ${BUILD}`);
-  const sums = (folder: string): string => readFileSync(join(folder, 'release/SHA256SUMS'), 'utf8');
-  expect(sums(other)).toBe(sums(clone));
+  expect(sumsOf(other)).toEqual(sumsOf(clone));
+});
+
+test('a build with --no-fleet lacks only the package of the fleet', () => {
+  const other = join(dir, 'without-fleet');
+  cloneTo(other);
+  run(other, `${BUILD} --no-fleet`);
+  expect(sumsOf(other)).toEqual(sumsOf(clone).filter((line) => !line.includes('keyferry-temporal')));
 });
 
 // In CI, cli/package.long.test.ts installs the package file that npm itself has packed.
-soakTest('the package files of the release install together, outside the clone', async () => {
+test('the package files of the release install together, outside the clone', () => {
   const site = join(dir, 'site');
   mkdirSync(site);
   for (const name of readdirSync(release).filter((each) => each.endsWith('.tgz')))
