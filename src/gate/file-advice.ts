@@ -21,7 +21,7 @@ export function otherListOf({ manifest }: ListedFile, current: readonly Manifest
 export function lateWrite(path: string, original: string): string {
   return (
     `${original} has been written since the cut-over, probably by a program that had the file open; stop that program; ` +
-    `to keep what it has written, move the file and ${path}.reencrypted.json away, give ${original} the name of the file, and convert it again; ` +
+    `to keep what it has written, move the file and ${path}.reencrypted.json away, delete its row in the manifest that ends in .new, give ${original} the name of the file, and convert it again; ` +
     `otherwise delete ${original}`
   );
 }

@@ -4,7 +4,8 @@
  * as needed until somebody says in the input `elsewhere` that nothing else needs it.
  */
 
-import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
+import { hash } from 'node:crypto';
+import type { CutOverQuestion, FileRow, FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -57,6 +58,8 @@ export interface FileState {
 export interface ResultKey {
   readonly serial: string;
   readonly name: string;
+  /** The serial number of the device of the old key. */
+  readonly from: string | undefined;
 }
 
 interface FileList {
@@ -64,6 +67,12 @@ interface FileList {
   /** The rows under each form of a key's name. */
   readonly rows: ReadonlyMap<string, readonly SeenRow[]>;
 }
+
+type Cells = FileRow['values'];
+
+/** A short digest, because a wave can leave 100,000 rows for later. */
+const rowMark = (path: string, { key, algorithm, iv }: Cells): string =>
+  hash('sha256', JSON.stringify([path, key, algorithm, iv?.toLowerCase()]), 'buffer').toString('latin1', 0, 12);
 
 export class ListedFiles {
   /** The session sets this if a run, a migration or the playbook names files. */
@@ -75,6 +84,9 @@ export class ListedFiles {
   readonly #states = new Map<string, FileState>();
   /** Maps the path of a file to the key of its newest result. */
   readonly #resultKeys = new Map<string, ResultKey>();
+  /** Maps the path of a file to the SHA-256 of the result that its newest cut-over has put in place. */
+  readonly #digests = new Map<string, string | undefined>();
+  readonly #unconvertedRows = new Set<string>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
   #listedPaths: ReadonlySet<string> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
@@ -145,6 +157,26 @@ export class ListedFiles {
 
   noteResult(path: string, key: ResultKey): void {
     this.#resultKeys.set(path, key);
+  }
+
+  noteCutOver(path: string, digest: string | undefined): void {
+    this.#digests.set(path, digest);
+  }
+
+  /** Returns the cut-over that has taken the file away from this key, unless it was rolled back. */
+  cutOverFrom(path: string, old: Omit<ResultKey, 'from'>): CutOverQuestion['cutOver'] {
+    const result = this.#resultKeys.get(path);
+    if (result?.from !== old.serial || this.placeOf(path) !== 'in-place') return undefined;
+    const isNextRotation = result.serial === old.serial && result.name === old.name;
+    return isNextRotation ? undefined : { digest: this.#digests.get(path) };
+  }
+
+  noteUnconverted(path: string, cells: Cells): void {
+    this.#unconvertedRows.add(rowMark(path, cells));
+  }
+
+  wasListedAs(path: string, cells: Cells): boolean {
+    return this.#unconvertedRows.has(rowMark(path, cells));
   }
 
   /** True if a run has converted the file, and a list still names it under any key. */

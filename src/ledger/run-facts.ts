@@ -156,6 +156,8 @@ class RunFacts {
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
   readonly #requested = new Map<number | null, string | undefined>();
+  /** The SHA-256 of the result that the run has put in place for each item. */
+  readonly #committed = new Map<number | null, string>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
   readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
@@ -324,6 +326,9 @@ class RunFacts {
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate-request') }))
       if (entry.kind === 'outcome' && entry.result === 'applied')
         this.#requested.set(entry.call.item, (entry.outputs?.content as { readonly der?: string } | undefined)?.der);
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('result-in-place') }))
+      if (entry.kind === 'outcome' && typeof entry.outputs?.digest === 'string')
+        this.#committed.set(entry.call.item, entry.outputs.digest);
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -369,12 +374,14 @@ class RunFacts {
       this.#rows[today ? 'moved' : 'other'].push({ key, path, algorithm });
     }
     if (isData && ending === 'done') files.noteWriter(path, run);
+    if (isCommit && ending === 'done') files.noteCutOver(path, this.#committed.get(stored.item.index));
+    const isDone = ending === 'done' || ending === 'found';
+    if (isData && !isDone && row !== undefined) files.noteUnconverted(path, row.values);
     const earlier = files.stateOf(path);
     if (earlier !== undefined && (ending === 'pending' || ending === 'left-out')) return;
     const before = earlier?.place ?? 'old';
     const reached: FilePlace = isCommit || (ending === 'found' && before === 'in-place') ? 'in-place' : 'ready';
     const undone: FilePlace = isCommit ? 'ready' : 'old';
-    const isDone = ending === 'done' || ending === 'found';
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
     if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
@@ -384,9 +391,10 @@ class RunFacts {
   /** The record beside the file names the key more exactly, but people can delete that record. */
   #noteResult(path: string, { values, newKey }: FileRow): void {
     const target = this.#record.plan.devices.find(({ role }) => role === 'target');
+    const from = this.#record.plan.devices.find(({ role }) => role === 'source')?.serial;
     const name = values.new_key ?? newKey ?? values.key;
     if (target !== undefined && name !== undefined)
-      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name) });
+      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from });
   }
 
   #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {

@@ -2,7 +2,8 @@
  * Follows the screens of `migrate` and `check` until the old device can go. The operator leaves behind only what the
  * target cannot hold, and consents only to the loss of uses and restrictions that it does not have.
  */
-import { renameSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import type { Said } from '../support/cli/cli-in-process.ts';
 import { switchOnInHsm } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
@@ -65,6 +66,11 @@ function doByHand(fixture: Fixture, step: string): void {
 function putBack(path: string): void {
   rmSync(`${path}.reencrypted.json`);
   renameSync(`${path}.original`, path);
+  for (const name of readdirSync(dirname(path)).filter((each) => each.endsWith('.new'))) {
+    const manifest = join(dirname(path), name);
+    const rows = readFileSync(manifest, 'utf8').split('\n');
+    writeFileSync(manifest, rows.filter((row) => !row.startsWith(`${basename(path)},`)).join('\n'));
+  }
 }
 
 /** A rollback of files may ask the operator to switch their old key on by hand. The next round repeats it. */

@@ -17,6 +17,7 @@ import { writeDataKeyOfFile } from './actions/write-data-key.ts';
 import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
+import { whyMayBeNew } from './after-cut-over.ts';
 import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { conversionNotes } from './conversion-notes.ts';
 import { whyListedOtherwise } from './corrected-row.ts';
@@ -63,6 +64,7 @@ export const files: FilesAdapter = {
   whyUnreadable,
   whyChangedNeeds,
   isRewrittenWithNewKey,
+  whyMayBeNew,
   readsOriginal,
   whyListedOtherwise,
   verifyResult,

@@ -98,7 +98,7 @@ const failure = (code: KeyferryError['code'], message: string): KeyferryError =>
 /** A file with the key that decrypts it. */
 interface EncryptedFile {
   readonly path: string;
-  readonly encryption: FileMark & Encryption;
+  readonly encryption: Pick<FileMark, 'size'> & Encryption;
   readonly key: KeyRef;
   readonly device: BoundDevice;
 }
@@ -199,6 +199,22 @@ export async function hasDigest(
   if (file === null || encryption.isOfService === true) return false;
   if (record.isDataKey === true) return (await openInside(file, null, sha256).catch(nullForItem)) !== null;
   return (await digestOf(file).catch(nullForItem))?.sha256 === sha256.toLowerCase();
+}
+
+/** `refused`: the key cannot have encrypted the file. `unknown`: the key could not be tried. */
+export type Decrypted = 'readable' | 'random' | 'refused' | 'unknown';
+
+/** Decrypts a whole file as it is now, without the help of a record. */
+export async function decryptedBy(path: string, encryption: Encryption, devices: OpenDevices): Promise<Decrypted> {
+  const size = Number((await statIfThere(path))?.size ?? 0);
+  const file = encryptedFile(path, { ...encryption, size }, devices);
+  if (file === null) return 'unknown';
+  try {
+    return (await digestOf(file)).isRandom ? 'random' : 'readable';
+  } catch (error) {
+    if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+    return error.code === 'data-invalid' ? 'refused' : 'unknown';
+  }
 }
 
 /** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */

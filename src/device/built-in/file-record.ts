@@ -116,4 +116,4 @@ export function isFormerKey(record: ReencryptionRecord, key: Locator): boolean {
 
 /** Says how people undo a cut-over whose run is lost. They keep the result, in case the old file is unreadable. */
 export const undoByHand = (path: string): string =>
-  `move the file and its .reencrypted.json to another folder, and give ${path}.original its old name`;
+  `move the file and its .reencrypted.json to another folder, delete its row in the manifest that ends in .new, and give ${path}.original its old name`;

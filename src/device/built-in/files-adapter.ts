@@ -37,6 +37,8 @@ export interface FilesAdapter {
   /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
   whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
   isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean>;
+  /** Returns null unless the file was cut over, and a conversion by its row could damage it without an error. */
+  whyMayBeNew(path: string, question: CutOverQuestion): Promise<string | null>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
   /** Returns null unless the manifest now says something else about the file than when its result was made. */
   whyListedOtherwise(path: string, question: RowQuestion, justRead?: ReencryptionState): Promise<string | null>;
@@ -67,6 +69,19 @@ export interface RowQuestion {
   readonly manifest: string | null;
   /** The old key that is about to go. */
   readonly key?: Locator;
+}
+
+export interface CutOverQuestion {
+  readonly devices: OpenDevices;
+  readonly manifest: string;
+  readonly row: ManifestRow['values'];
+  readonly reading: FileReading;
+  readonly isDataKey: boolean;
+  /** Set if a journal shows a cut-over from the key of the row. Earlier releases recorded no digest of the result. */
+  readonly cutOver: { readonly digest: string | undefined } | undefined;
+  /** True if a run has read these cells for the file, and has left it unconverted. */
+  wasListedAs(cells: ManifestRow['values']): boolean;
+  keysNamed(role: 'source' | 'target', name: string): Promise<readonly Locator[]>;
 }
 
 export interface ChangedFile {

@@ -22,8 +22,11 @@ export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'done'>;
 
 export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   try {
-    const verdict = await judgeFile(file, manifest, context);
-    return Object.keys(verdict).length > 0 ? verdict : await judgeConversion(file, manifest, context);
+    for (const judge of [judgeFile, judgeAfterCutOver, judgeConversion]) {
+      const verdict = await judge(file, manifest, context);
+      if (Object.keys(verdict).length > 0) return verdict;
+    }
+    return {};
   } catch (error) {
     // The error of a device concerns the whole plan.
     if (!(error instanceof KeyferryError) || (error.device !== undefined && error.scope !== 'item')) throw error;
@@ -46,6 +49,32 @@ async function judgeFile(file: SourceFile, manifest: string, context: PreviewCon
   const correction = await adapter.whyListedOtherwise(file.path, question, current);
   if (correction !== null) return { problem: `${file.place}: ${correction}` };
   return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
+}
+
+async function judgeAfterCutOver(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
+  const { path, row, place, problem } = file;
+  if (!isConversion(context) || row === undefined || problem !== undefined) return {};
+  const { devices, gate, playbook } = context;
+  const old = { serial: devices.get('source')?.description.serial ?? '', name: row.values.key ?? '' };
+  const reading = await readingOf(file, context);
+  if (reading.latest !== null && isOfOtherMigration(reading.latest, old)) return {};
+  const objection = await requireFiles(playbook.files).whyMayBeNew(path, {
+    devices,
+    manifest,
+    reading,
+    row: row.values,
+    isDataKey: !playbook.each.some(({ spec }) => spec.name === 'reencrypt'),
+    cutOver: gate?.ledger.files.cutOverFrom(path, old),
+    wasListedAs: (cells) => gate?.ledger.files.wasListedAs(path, cells) === true,
+    keysNamed: async (role, name) => (gate !== undefined && devices.has(role) ? await gate.keysNamed(role, name) : []),
+  });
+  return objection === null ? {} : { problem: `${place}: ${objection}` };
+}
+
+/** The steps decide about a file that an earlier or later migration has converted. */
+function isOfOtherMigration({ original, result }: ReencryptionRecord, old: Record<'serial' | 'name', string>): boolean {
+  if (old.serial === '') return false;
+  return original.key.serial !== old.serial || (result.key.serial === old.serial && isNameOf(old.name, result));
 }
 
 function readingOf({ path }: SourceFile, { playbook, readings }: PreviewContext): Promise<FileReading> {
