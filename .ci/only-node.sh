@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
 # Runs a line of shell as on a computer that has only Node.js: bash .ci/only-node.sh HOME LINE
-# The folder HOME holds a clone in clone/ and a filled cache of npm in .npm/. The script prints which limits apply.
+# The folder HOME holds a clone in "my clone/" and a filled cache of npm in .npm/. The script prints which limits apply.
 #
 # As root, it runs the line as the user nobody, without a network, in an empty root folder. That folder gets only
 # Node.js, npm, sh, env, their libraries and HOME, with /proc, /dev and /tmp.
+#
+# The line also meets what ordinary computers have: the umask 002 of Ubuntu, a space in the path of the clone, and as on
+# macOS no /dev/shm and a temporary folder behind a link.
 #
 # The root folder gets copies, and no folder of this computer is mounted into it. So no clean-up can delete anything
 # else through it.
@@ -29,8 +32,9 @@ copy_program() {
 
 fill_root() {
   chmod 755 "$root"
-  mkdir -p "$root"/{bin,usr/bin,usr/lib,home,proc,dev}
-  mkdir -m 1777 "$root/tmp"
+  mkdir -p "$root"/{bin,usr/bin,usr/lib,home,private,proc,dev}
+  mkdir -m 1777 "$root/private/tmp"
+  ln -s private/tmp "$root/tmp"
   copy_program "$node" /usr/bin/node
   copy_program /bin/sh /bin/sh
   copy_program /usr/bin/env /usr/bin/env
@@ -49,7 +53,6 @@ mount_system_folders() {
   local device
   mount -t proc proc "$root/proc"
   mount -t tmpfs -o mode=755 tmpfs "$root/dev"
-  mkdir -m 1777 "$root/dev/shm"
   ln -s /proc/self/fd "$root/dev/fd"
   for device in null zero full random urandom tty; do
     cp -a "/dev/$device" "$root/dev/"
@@ -62,7 +65,7 @@ if [ "${3:-}" = --in-namespaces ]; then
   mount_system_folders
   echo 'The user is nobody, the network has only loopback, and the root folder has only node, npm, sh and env.'
   exec chroot --userspec="$nobody:$nobody" --groups="$nobody" "$root" \
-    /usr/bin/env -i HOME=/home/nobody PATH=/usr/bin:/bin "${settings[@]}" sh -c "cd ~/clone && $line"
+    /usr/bin/env -i HOME=/home/nobody PATH=/usr/bin:/bin "${settings[@]}" sh -c "umask 002 && cd ~/'my clone' && $line"
 fi
 
 if [ "$(id -u)" -eq 0 ] && unshare --mount --net ip link set lo up 2>/dev/null; then
@@ -93,5 +96,6 @@ if [ "$(id -u)" -eq 0 ]; then
 fi
 
 echo "The user is $("${user[@]}" id -un), and the PATH has only node, npm and sh."
-cd "$home/clone"
+umask 002
+cd "$home/my clone"
 exec "${user[@]}" env -i HOME="$home" PATH="$home/bin" "${settings[@]}" sh -c "$line"

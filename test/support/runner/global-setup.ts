@@ -3,7 +3,17 @@
  * folder for temporary files that is deleted after them.
  */
 import { spawnSync } from 'node:child_process';
-import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  rmSync,
+  statfsSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createLockFolder } from './lock-folder.ts';
@@ -22,7 +32,11 @@ export function setup(): () => void {
   // Errors in types are printed and do not stop the tests: the built files are written even so.
   spawnSync(TSC, ['-p', 'tsconfig.build.json'], { cwd: ROOT, stdio: 'inherit' });
   spawnSync(process.execPath, ['scripts/join-host.mjs'], { cwd: ROOT, stdio: 'inherit' });
-  const folder = mkdtempSync(join(isUsable(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'keyferry-tests-'));
+  // keyferry refuses a devices file that the group can write. The processes of the tests inherit this mask.
+  process.umask(0o022);
+  // keyferry prints real paths, and on macOS the temporary folder lies behind a link.
+  const parent = realpathSync(isUsable(IN_MEMORY) ? IN_MEMORY : tmpdir());
+  const folder = mkdtempSync(join(parent, 'keyferry-tests-'));
   process.env.TMPDIR = folder;
   Object.assign(process.env, createLockFolder(folder));
   buildPrograms(join(folder, PROGRAMS));

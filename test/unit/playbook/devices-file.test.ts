@@ -254,6 +254,15 @@ describe('a file that others can change is refused', () => {
       expect(failure(() => load(path))).toMatchObject({ code: 'file-unsafe', exitCode: 2 });
     }
   });
+  test('with one command that mends the file and all its folders', () => {
+    const [outer, inner] = [join(folder.path, 'our files'), join(folder.path, 'our files/job')];
+    mkdirSync(inner, { recursive: true });
+    const path = folder.write('our files/job/devices.yaml', GOOD);
+    chmodSync(outer, 0o777);
+    chmodSync(inner, 0o775);
+    chmodSync(path, 0o664);
+    expect(failure(() => load(path)).hint).toContain(`run: chmod go-w '${path}' '${outer}' '${inner}'`);
+  });
   test('is accepted if others can only read it, because it contains no secrets', () => {
     const path = folder.write('devices.yaml', GOOD);
     chmodSync(path, 0o644);
