@@ -27,7 +27,7 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
-describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8'])('the surface of release %s', (release) => {
+describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba'])('the surface of release %s', (release) => {
   const released = surfaceOf(release);
 
   test.each([
@@ -56,11 +56,11 @@ describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8'])('the surface of 
   });
 });
 
-test.each(['853354b1', '20f977f8'])('migration.yaml has all fields of release %s', (release) => {
+test.each(['853354b1', '20f977f8', '0f64ddba'])('migration.yaml has all fields of release %s', (release) => {
   expect(missing(surfaceOf(release).files, migrationFields().entries)).toEqual([]);
 });
 
-test.each(['97c406a7', '853354b1', '20f977f8'])(
+test.each(['97c406a7', '853354b1', '20f977f8', '0f64ddba'])(
   'the package has all values and types that release %s exports',
   async (release) => {
     const { library, types } = surfaceOf(release);
