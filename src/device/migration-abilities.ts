@@ -28,3 +28,9 @@ const WITH_OWN_FORMAT: readonly string[] = ['kms', 'vault'];
 /** AWS KMS and Vault decrypt with an AES key only their own format of ciphertext. */
 export const readsOnlyOwnFormat = (from: DeviceKind, to: DeviceKind): boolean =>
   WITH_OWN_FORMAT.includes(to.adapter) && to.adapter !== from.adapter;
+
+/**
+ * True if keys arrive on this kind of device without some of their certificates, whatever the operator chooses. AWS KMS
+ * stores none, and Vault one chain for a key.
+ */
+export const leavesCertificates = ({ adapter }: DeviceKind): boolean => adapter === 'kms' || adapter === 'vault';

@@ -133,12 +133,14 @@ export class CertificateFolder {
   }
 
   /** Returns the certificates of a moved key if the device of its copy says that it cannot store them, or else null. */
-  async unstorableOf(from: BoundDevice, old: Locator, to: BoundDevice): Promise<Certificates | null> {
+  async unstorableOf(from: BoundDevice, old: Locator, to: BoundDevice, copy: Locator): Promise<Certificates | null> {
     const like = refOn(from, { ...old, fingerprint: null });
     const certificates = await certificatesOfKey(from, like);
     if (isKind(to.settings, 'kms')) return certificates;
     const isVault = isKind(to.settings, 'vault');
     if (!isVault && !isKind(to.settings, 'key-target')) return null;
+    // Vault has room for one chain, and keyferry never replaces it.
+    if (isVault && (await certificatesOfKey(to, refOn(to, copy))).certificates.length > 0) return certificates;
     const [findings = []] = isVault
       ? await to.device.preview('set-certificates', [{ certificates, key: notYet('key') }], null)
       : await to.device.preview('import-certificates', [{ certificates, like }], null);

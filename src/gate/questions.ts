@@ -12,6 +12,8 @@ export interface KeyQuestion extends Consent {
   readonly record: KeyRecord;
   /** True if somebody relies on a copy or successor, so that the key must have one. */
   readonly isClaimed: boolean;
+  /** True if an earlier step demands a key that applications can use in its place. */
+  readonly isSuccessorRequired?: boolean;
   /** True for the keys of `retire`, which switches off only what it could also destroy. */
   readonly isRetired?: boolean;
   /** Set if the key keeps its uses, and the step records this statement that no application needs them. */

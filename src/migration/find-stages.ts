@@ -263,10 +263,13 @@ function ignoredInputsNote(work: OpenMigration, { name, inputs }: Playbook): str
 }
 
 function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): string | undefined {
-  if (givenInputs(work).without_certificates !== 'true' || !keys.some((key) => key.class === 'private'))
-    return undefined;
-  const { to, certificates } = work.migration;
-  return `The keys move without their certificates. Those that ${to} cannot store are written into the folder ${basename(certificates)}.`;
+  if (!keys.some((key) => key.class === 'private')) return undefined;
+  const { to, certificates, escrow } = work.migration;
+  const written = `that ${to} cannot store are written into the folder ${basename(certificates)}.`;
+  if (givenInputs(work).without_certificates === 'true')
+    return `The keys move without their certificates. Those ${written}`;
+  // An escrow device keeps the certificates, and the plan for Vault names each one that has no room.
+  return isKind(work.to, 'kms') && escrow === undefined ? `Certificates ${written}` : undefined;
 }
 
 function macNote(keys: readonly KeyRecord[]): string | undefined {

@@ -9,7 +9,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { type Certificates, issuersOf, parsed, withIssuers } from '../device/returned-certificates.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { CertificateFolder } from '../gate/certificate-folder.ts';
-import { labelText } from '../keys/key-record.ts';
+import { type Locator, labelText } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { keyFileName } from '../playbook/plain-label.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
@@ -19,8 +19,13 @@ import { withRetry } from '../workflows/calls/retry.ts';
 import { systemClock } from '../workflows/clock.ts';
 import type { OpenMigration } from './progress.ts';
 
+interface MovedKey {
+  readonly key: KeyView;
+  readonly copy: Locator;
+}
+
 /** `keys` have copies that lack certificates. Returns true if it has written a file. */
-export async function writeCertificates(work: OpenMigration, keys: readonly KeyView[]): Promise<boolean> {
+export async function writeCertificates(work: OpenMigration, keys: readonly MovedKey[]): Promise<boolean> {
   const { caller, migration, options } = work;
   const folder = await CertificateFolder.read(migration.certificates);
   const open = await deviceOpener(caller, { options });
@@ -43,8 +48,9 @@ export async function writeCertificates(work: OpenMigration, keys: readonly KeyV
 
   await withOpenDevice(caller, work.from, open, (from) =>
     withOpenDevice(caller, work.to, open, (to) =>
-      inParallel(keys, keysAtOnce([from, to]), async (key) => {
-        const certificates = await withRetry(systemClock(), () => folder.unstorableOf(from, key.locator, to));
+      inParallel(keys, keysAtOnce([from, to]), async ({ key, copy }) => {
+        if (copy.serial !== to.description.serial) return;
+        const certificates = await withRetry(systemClock(), () => folder.unstorableOf(from, key.locator, to, copy));
         for (const { name, text } of certificates === null ? [] : filesFor(key, certificates))
           await write(join(migration.certificates, name), text);
       }),

@@ -57,8 +57,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
   requireKnownChanges(givenInputs(work));
-  // The migration reads this input itself, and no playbook declares it.
-  const known = new Set<string>(['allow_changed']);
+  // The migration reads these inputs itself, even if none of its playbooks declares them.
+  const known = new Set<string>(['allow_changed', 'without_certificates']);
   const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
   for (const stage of given.length === 0 && migration.playbooks === undefined ? [] : stages)
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))

@@ -3,7 +3,7 @@ import type { KeyEntry, KeyView } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { FollowedMigration } from '../standing/followed-migration.ts';
 import type { Context } from '../standing/object-needs.ts';
-import { nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../standing/retirement.ts';
+import { encrypts, nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../standing/retirement.ts';
 import { isLeftAlone, isRetiredByStatement } from '../standing/working-keys.ts';
 import type { Parts } from './result.ts';
 import type { Stage } from './stage.ts';
@@ -29,11 +29,14 @@ export class ReadyKeys {
     return this.#keys.filter((key) => this.#steps.get(key) === step);
   }
 
-  /** A key that has missed an earlier step goes into the plan too, which then says so. */
   dueFor(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
-    if (skipWait && step === 3) return this.before(3);
-    const due = this.#keys.filter((key) => (this.#steps.get(key) ?? Number.POSITIVE_INFINITY) <= step);
+    const due = this.#upTo(step).filter((key) => !this.#isBehind(key, step, skipWait));
     return step === 2 ? due.filter((key) => !this.#lacksStatement(key)) : due;
+  }
+
+  /** Returns the keys that wait for an earlier step, and stay out of the plan. */
+  behind(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
+    return this.#upTo(step).filter((key) => this.#isBehind(key, step, skipWait));
   }
 
   /** False if step 2 only records the statement for these keys. */
@@ -58,6 +61,16 @@ export class ReadyKeys {
       return leftAlone === 0 ? counts : { ...counts, working: leftAlone };
     const statedUnused = this.before(3).length - counts.switchedOff;
     return { ...counts, working: this.#keys.filter((key) => this.#isWorking(key)).length - statedUnused, statedUnused };
+  }
+
+  #upTo(step: RetirementStep): readonly KeyView[] {
+    return this.#keys.filter((key) => (this.#steps.get(key) ?? Number.POSITIVE_INFINITY) <= step);
+  }
+
+  /** With its waiting time, the plan of step 3 says itself what each key has missed. */
+  #isBehind(key: KeyView, step: RetirementStep, skipWait: boolean): boolean {
+    if (this.#steps.get(key) === step) return false;
+    return step === 2 ? encrypts(key.uses) : skipWait;
   }
 
   #lacksStatement(key: KeyView): boolean {

@@ -11,7 +11,7 @@ import type { StageDocument, Wait } from '../report/documents.ts';
 import { waitsOf } from '../report/open-work-json.ts';
 import { type Caller, withDevicePool } from '../session/caller.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
-import { notRetiredTasks, tooEarlyTasks } from '../standing/command-tasks.ts';
+import { missedStepTasks, notRetiredTasks, tooEarlyTasks } from '../standing/command-tasks.ts';
 import type { Progress } from '../standing/next-command.ts';
 import { checkedObject } from '../standing/open-objects.ts';
 import { endOfWaitingTime, type RetirementStep } from '../standing/retirement.ts';
@@ -201,9 +201,10 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const settled = new Set(step === 2 ? due : []);
   const working = workingKeyTasks(keys.entriesOf(ready.filter((key) => !settled.has(key))), migration, step);
   const open = needed.map((object) => checkedObject(object, ledger));
+  const early = step === undefined ? [] : missedStepTasks(step, keys.behind(step, options.skipWait));
   const tasks = remedied(
     work,
-    [...notRetiredTasks(open, { ledger, migration }), ...working, ...lastStatementTasks(unstated)],
+    [...notRetiredTasks(open, { ledger, migration }), ...working, ...early, ...lastStatementTasks(unstated)],
     migration,
   );
   const locators = taken.map(({ locator }) => locator);

@@ -1,5 +1,6 @@
 /** Runs the stages that the operator has confirmed, one after the other. */
 import { mkdir } from 'node:fs/promises';
+import { leavesCertificates } from '../device/migration-abilities.ts';
 import type { Task } from '../standing/tasks.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { RunResult } from '../workflows/engine.ts';
@@ -45,8 +46,11 @@ export async function runStages(
 
 /** `open` are the objects of this wave that a check still needs. Returns true if another check may find fewer. */
 export async function keepCertificates(work: OpenMigration, open: readonly CheckedObject[]): Promise<boolean> {
-  if (givenInputs(work).without_certificates !== 'true') return false;
-  const keys = open.flatMap((each) => ('key' in each && each.result.finding === 'lost-certificate' ? each.key : []));
+  if (givenInputs(work).without_certificates !== 'true' && !leavesCertificates(work.to)) return false;
+  const keys = open.flatMap((each) => {
+    const { finding, copy } = each.result;
+    return 'key' in each && finding === 'lost-certificate' && copy !== undefined ? { key: each.key, copy } : [];
+  });
   return keys.length > 0 && (await (await import('./keep-certificates.ts')).writeCertificates(work, keys));
 }
 

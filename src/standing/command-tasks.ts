@@ -1,7 +1,8 @@
 /** Creates the tasks that no ledger shows. `migrate` and `retire` give the facts, from their surveys and plans. */
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { keys, quantity } from '../encoding/quantities.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
+import { type KeyRecord, shownName } from '../keys/key-record.ts';
+import type { KeyView } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from './object-needs.ts';
 import type { OpenObject } from './open-objects.ts';
@@ -71,6 +72,12 @@ export function tooEarlyTasks(
   const example = `For example, ${usual.examples[0]}: ${usual.reason}.`;
   const remarks = [`Step ${step} is not possible yet for ${keys(count)}.`, example];
   return [newTask('too-early', { count, remarks })];
+}
+
+export function missedStepTasks(step: number, behind: readonly KeyView[]): readonly Task[] {
+  const [first] = behind;
+  const usual = first && { reason: `it has not passed step ${step - 1}`, examples: [shownName(first)] };
+  return tooEarlyTasks(step, behind.length, usual);
 }
 
 /** `retire` itself waits for these tasks, because no run of `migrate` can settle them. */

@@ -38,7 +38,7 @@ export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
   return uses.length === 0 && outOfService(entry) !== undefined ? 2 : 1;
 }
 
-const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
+export const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
 
 /** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
 function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {

@@ -20,11 +20,12 @@ const IN_ONE_PROCESS = [
   'cli/{approval,chosen-keys,devices-test,edited-migration,hsm-backup,judged-certificates}',
   'cli/{key-versions,kms-screens,labels-in-file-names,late-corrections,named-playbook,own-rollover,pages-for-signers}',
   'cli/{rollback,safe-next,shared-names,starter-pairs,taken-names,unlisted-needs,usage-limits,way-back,written-files}',
+  'integration/**/{after-cut-over,certified-keys}',
   'gate/{grounds,out-of-service}',
   'integration/**/{failing-reads,layouts,luna-to-fips-cluster,reencryption-devices,tried-files}',
   '{library/migration,property/listed-data,sequences/dead-ends}',
   'recovery/{failing-reads,kms-rollback,kms-rotated-proof,lost-target,rollback}',
-  'stored/{conversion,release-{20f977f8,5f26468d,853354b1,97c406a7,b476b39f}}',
+  'stored/{conversion,release-{0f64ddba,20f977f8,5f26468d,853354b1,97c406a7,b476b39f}}',
 ].map((names) => `test/${names}.long.test.ts`);
 
 const oneProcess: ViteUserConfig['test'] = {

@@ -58,6 +58,7 @@ const exportChains = action({
 
 type Given = Certificates | Chains;
 
+const KEPT = 'migrate keeps such certificates in its folder';
 const WITHOUT = 'to move the key alone, leave out set-certificates (-i without_certificates=true)';
 
 /** Returns the chain for each version. `first` is the oldest version, or null if the key has not arrived yet. */
@@ -113,9 +114,11 @@ const setCertificates = action({
       ? 'OpenBao stores one chain for a key, and only issuers that are marked as a CA'
       : 'Vault stores one chain for a key';
     if (planned.rest.length > 0)
-      findings.push(note(`${rule}, so these certificates stay: ${planned.rest.map(nameIn).join(', ')}`));
+      findings.push(note(`${rule}, so these certificates stay: ${planned.rest.map(nameIn).join(', ')}; ${KEPT}`));
     if (pairs.some(({ stored, wanted }) => stored.length > 0 && pemOf(stored) !== pemOf(wanted)))
-      findings.push(note(`its copy on ${open.name} has another certificate chain, which keyferry does not replace`));
+      findings.push(
+        note(`its copy on ${open.name} has another certificate chain, which keyferry does not replace; ${KEPT}`),
+      );
     if (pairs.some(({ stored }) => stored.length === 0))
       findings.push({ level: 'missing', reason: 'its certificate chain is missing' });
     return findings;

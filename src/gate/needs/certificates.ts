@@ -1,6 +1,7 @@
 /** The copy of a private key needs the same certificates. The successor of a certified key needs a new one. */
 import { relative } from 'node:path';
-import type { OtherObject } from '../../device/adapter.ts';
+import { isKind, type OtherObject } from '../../device/adapter.ts';
+import { leavesCertificates } from '../../device/migration-abilities.ts';
 import { changesInWords, sortedChanges } from '../../keys/certificate-changes.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
@@ -16,15 +17,33 @@ export async function certificates(key: KeyAtRisk): Promise<Answer> {
   if (isUnseen(key)) return met(stays.leftToRun());
   if (substitute.kind === 'receipt') return met(stays.substitute(substitute));
   if (substitute.kind === 'none' || substitute.locator === undefined) return notConcerned('no-substitute');
-  if (substitute.kind === 'copy' && question.loss !== 'device') return notConcerned('certificates-stay');
+  const isAsked = question.loss === 'device' || (question.isSuccessorRequired === true && question.fresh === undefined);
+  if (substitute.kind === 'copy' && !isAsked) return notConcerned('certificates-stay');
 
   const old = await own.certificatesOf(question.record.locator);
   if (substitute.kind === 'successor')
     return await newCertificates(key, substitute.on, substitute.locator, old.length > 0);
-  return old.length === 0 ? notConcerned('no-certificate') : await sameCertificates(key, substitute.on, old);
+  if (old.length === 0) return notConcerned('no-certificate');
+  const copy = { on: substitute.on, locator: substitute.locator };
+  const answer = await sameCertificates(key, copy, old);
+  return answer.state === 'open' && question.loss !== 'device' ? ((await usableCopy(key, copy)) ?? answer) : answer;
 }
 
-async function sameCertificates(key: KeyAtRisk, on: DeviceIndex, old: readonly OtherObject[]): Promise<Answer> {
+interface Copy {
+  readonly on: DeviceIndex;
+  readonly locator: Locator;
+}
+
+/** A retirement leaves the certificates on the old device, so the applications of the copy need only one of them. */
+async function usableCopy({ stays }: KeyAtRisk, { on, locator }: Copy): Promise<Answer | null> {
+  // Only the applications of a PKCS#11 device look for the certificate beside the key.
+  if (!isKind(on.bound.settings, 'pkcs11')) return notConcerned('certificates-stay');
+  const stored = await on.certificatesWithKeyOf(locator);
+  return stored.length === 0 ? null : met(stays.seen(on.bound, 'a certificate for its copy'));
+}
+
+async function sameCertificates(key: KeyAtRisk, copy: Copy, old: readonly OtherObject[]): Promise<Answer> {
+  const { on } = copy;
   const { context, stays, substitute, own, question } = key;
   // A key service stores no certificates, so the escrow device may keep them.
   const holders = isServiceCopy(substitute) ? [on, ...stays.escrows] : [on];
@@ -37,7 +56,7 @@ async function sameCertificates(key: KeyAtRisk, on: DeviceIndex, old: readonly O
   let remedy = '';
   for (const choices of context.ledger.choicesOf(locator.serial)) {
     const folder = await context.certificateFolder(choices.certificates);
-    if ((await folder.unstorableOf(own.bound, locator, on.bound)) === null) {
+    if ((await folder.unstorableOf(own.bound, locator, on.bound, copy.locator)) === null) {
       if (choices.inputs.without_certificates === 'true')
         remedy = ', but can store certificates; remove the input without_certificates, and run migrate';
       continue;
@@ -47,8 +66,8 @@ async function sameCertificates(key: KeyAtRisk, on: DeviceIndex, old: readonly O
     const path = paths[missing.findIndex(({ id }) => id === locator.id)] ?? paths[0];
     if (path !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(path));
     lacking = missing[paths.indexOf(undefined)];
-    if (!isServiceCopy(substitute))
-      remedy = `, and cannot store it; with the input without_certificates, migrate writes it into ${relative('.', choices.certificates)}`;
+    const consent = leavesCertificates(on.bound.settings) ? '' : 'with the input without_certificates, ';
+    remedy = `, and cannot store it; ${consent}migrate writes it into ${relative('.', choices.certificates)}`;
   }
   return open('lost-certificate', `${on.bound.settings.name} lacks its certificate ${lacking?.name}${remedy}`);
 }

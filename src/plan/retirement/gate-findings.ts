@@ -1,6 +1,6 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
 
-import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
@@ -10,7 +10,15 @@ import { FINDINGS } from '../../ledger/findings.ts';
 import type { Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';
 import type { Draft } from '../draft.ts';
-import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from '../steps/gated-steps.ts';
+import {
+  factOf,
+  isArrivalFact,
+  isGated,
+  lossOf,
+  questionOf,
+  stepsBefore,
+  successorCheckBefore,
+} from '../steps/gated-steps.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { ADOPTION_WARNING, cannotAdopt, judgeNamesake, namesakeIn } from '../target/namesakes.ts';
 
@@ -69,15 +77,10 @@ async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise
 
 async function objectionToItem(
   step: Step,
-  {
-    draft,
-    record,
-    gate,
-    context: { playbook, salt, warnings: warned = new Set() },
-    notes,
-  }: Asking & { readonly draft: Draft; readonly record: KeyRecord },
+  { draft, record, gate, context, notes }: Asking & { readonly draft: Draft; readonly record: KeyRecord },
   loss: 'use' | 'key' | 'device',
 ): Promise<string | null> {
+  const { playbook, salt, warnings: warned = new Set() } = context;
   const question = { ...questionOf(step, playbook, draft.scope), record, loss };
   // The copy does not exist yet, so only the run can look at it.
   const forecasts: Verdict[] = [];
@@ -95,6 +98,10 @@ async function objectionToItem(
   const { finding, reason, isBlocked, refutes, lost } = verdict;
   if (refutes) draft.refutes = true;
   for (const warning of warningsIn(verdict)) warned.add(warning);
+  if (draft.action === 'move' && isSkipped(verdict, successorCheckBefore(step, playbook, draft.scope), context)) {
+    Object.assign(draft, { action: 'skip', reasons: [reason] });
+    return null;
+  }
   if (isBlocked && finding === 'lost-use' && lost !== undefined)
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
@@ -109,6 +116,18 @@ async function objectionToItem(
     if (draft.gate === 'only-here') notes.push(`exists nowhere else: ${reason}`);
   }
   return null;
+}
+
+/**
+ * `otherwise: skip` on require-successor also leaves out a key whose copy or successor only waits for its certificate.
+ * Scripts rely on the exit code of a blocked plan for a wrong certificate, and for a successor outside PKCS#11.
+ */
+function isSkipped(verdict: Verdict, check: Step | undefined, { devices }: PreviewContext): boolean {
+  if (!verdict.isBlocked || check?.otherwise !== 'skip') return false;
+  if (verdict.finding === 'lost-certificate') return true;
+  const holder = devices.get(check.target);
+  const isAwaited = verdict.finding === 'uncertified' && verdict.changed === undefined;
+  return isAwaited && 'certificates' in check.with && holder !== undefined && isKind(holder.settings, 'pkcs11');
 }
 
 function noteStatements(draft: Draft, { answers }: Verdict): void {

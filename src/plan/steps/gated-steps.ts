@@ -95,12 +95,11 @@ function laterLosses(step: Step, playbook: Steps, scope: Scope): readonly string
     .map(({ target }) => target);
 }
 
+export const successorCheckBefore = (step: Step, playbook: Steps, scope: Scope): Step | undefined =>
+  stepsBefore(step, playbook, scope).find(({ spec }) => spec.claimsCopy === true);
+
 /** A playbook claims a copy of the item's key if an earlier step creates one, compares one or asks for one. */
-export function questionOf(
-  step: Step,
-  playbook: Steps,
-  scope: Scope,
-): Pick<KeyQuestion, 'device' | 'isClaimed' | 'laterLosses' | 'statement' | 'trust' | 'allowedLosses' | 'unused'> {
+export function questionOf(step: Step, playbook: Steps, scope: Scope): Omit<KeyQuestion, 'loss' | 'record'> {
   const claims = (earlier: Step): boolean =>
     earlier.spec.claimsCopy === true ||
     earlier.spec.role?.kind === 'compare' ||
@@ -109,6 +108,7 @@ export function questionOf(
   return {
     device: step.target,
     isClaimed,
+    isSuccessorRequired: successorCheckBefore(step, playbook, scope) !== undefined,
     laterLosses: laterLosses(step, playbook, scope),
     ...consentIn(scope.inputs),
     unused: unusedStatementOf(step, scope),

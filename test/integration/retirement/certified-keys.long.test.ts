@@ -1,0 +1,97 @@
+/** The gate alone says whether a copy or successor has its certificate, so "can go" leads to the destruction. */
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { screenOf } from '../../support/files/listed-data.ts';
+import {
+  Authority,
+  days,
+  newPair,
+  putCertificate,
+  putPair,
+  successorOf,
+} from '../../support/migration/certified-keys.ts';
+import { MigrationFixture, simulated, waits } from '../../support/migration/migration-fixture.ts';
+
+const authority = new Authority('Example CA');
+const inputs = (more = '') => `inputs: { elsewhere: "no other data, says Anna Berg", ${more} }`;
+
+async function withCertifiedKey(target: string, isExportable: boolean) {
+  const devices = simulated('source', 'pkcs11') + simulated('target', target) + simulated('spare', 'cloudhsm');
+  const fixture = new MigrationFixture(devices);
+  await fixture.labels('source');
+  const pair = newPair();
+  await putPair(fixture, 'web', pair, isExportable);
+  await putCertificate(fixture, 'source', 'web', authority.issue('web', pair.publicKey, days(-20, 30)));
+  const renew = () => putCertificate(fixture, 'source', 'web', authority.issue('web', pair.publicKey));
+  return { fixture, renew };
+}
+
+async function destroy(fixture: MigrationFixture): Promise<void> {
+  await fixture.retire(0, 1);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  expect(await fixture.labels('source')).toEqual([]);
+}
+
+const plainStep = (fixture: MigrationFixture) =>
+  screenOf(fixture, 'plan', 'retire-keys-1-stop-encrypting', '-i', 'prefix=web');
+
+test('a successor whose certificate lies in the folder', async () => {
+  const { fixture } = await withCertifiedKey('cloudhsm', false);
+  fixture.describe(inputs());
+  await fixture.migrate(4);
+  await fixture.retire(4, 1);
+  expect(await plainStep(fixture)).toMatch(/^exit 0: .*has no certificate yet/);
+  fixture.write('certificates/web.pem', authority.issue('web', successorOf(fixture, 'web')).toString());
+  await fixture.migrate(0);
+  await destroy(fixture);
+});
+
+test('a copy whose certificate lies in the folder', async () => {
+  const { fixture } = await withCertifiedKey('cloudhsm', true);
+  fixture.describe(inputs('without_certificates: true'));
+  await fixture.migrate(0);
+  rmSync(join(fixture.dir, 'certificates'), { recursive: true });
+  await fixture.retire(4, 1);
+  expect(await plainStep(fixture)).toMatch(/^exit 0: .*lacks its certificate/);
+  await fixture.migrate(0);
+  await destroy(fixture);
+});
+
+test.each(['before', 'after'])('a key that was renewed %s its move to Vault', async (time) => {
+  const { fixture, renew } = await withCertifiedKey('vault', true);
+  fixture.describe(inputs());
+  if (time === 'after') await fixture.migrate(0);
+  await renew();
+  await fixture.migrate(0);
+  expect(readdirSync(join(fixture.dir, 'certificates'))).toHaveLength(2);
+  await destroy(fixture);
+});
+
+test('a key in AWS KMS whose escrow device stores no certificates either', async () => {
+  const { fixture } = await withCertifiedKey('kms', true);
+  fixture.describe(`escrow: spare\n${inputs('without_certificates: true')}`);
+  await fixture.migrate(0);
+  expect(readdirSync(join(fixture.dir, 'certificates'))).toHaveLength(1);
+  await destroy(fixture);
+});
+
+test('a step that comes too early exits with 4, and a finished one with 0', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('orders-', 1);
+  fixture.describe(inputs());
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.migrate(0);
+  await fixture.retire(4, 2);
+  for (const step of [1, 2]) {
+    for (const options of [[], ['--skip-wait']])
+      expect(waits(await fixture.retire(4, 3, ...options))).not.toContain('signatures');
+    await fixture.retire(0, step);
+  }
+  await fixture.retire(4, 3);
+  await destroy(fixture);
+  for (const step of [1, 2, 3]) await fixture.retire(0, step);
+});
