@@ -31,8 +31,10 @@ export function certificateFor(label: string, publicKey: KeyObject, request?: Re
   return pemBlock('CERTIFICATE', certificate);
 }
 
+/** Leaves the files that keyferry has written for moved keys, whose names end in a digest. */
 export function removeCertificates(fixture: Fixture): void {
-  for (const name of readdirSync(fixture.path('certificates'))) rmSync(fixture.path('certificates', name));
+  for (const name of readdirSync(fixture.path('certificates')))
+    if (!/-[0-9a-f]{12}\.pem$/.test(name)) rmSync(fixture.path('certificates', name));
 }
 
 /** True if a file in the folder certifies this key. That counts for a store that holds no certificates. */
@@ -42,12 +44,12 @@ export const isCertifiedByFile = (fixture: Fixture, publicKey: KeyObject | null)
     new X509Certificate(readFileSync(fixture.path('certificates', name))).publicKey.equals(publicKey),
   );
 
-/** Fills the folder with a certificate for each key of the device that stands for the non-exportable EC key. */
-export function certify(fixture: Fixture, device: Device): void {
+/** Fills the folder with a certificate for each key of the device that stands for one of these old keys. */
+export function certify(fixture: Fixture, device: Device, pairs: readonly string[] = ['fixed-ec']): void {
   removeCertificates(fixture);
   // The versions of a key in Vault have one label.
   for (const [index, { label, publicKey }] of fixture.read(device).keys.entries())
-    if (publicKey !== null && originOf(label) === 'fixed-ec')
+    if (publicKey !== null && pairs.includes(originOf(label)))
       fixture.write(
         `certificates/${label}-${index}.pem`,
         certificateFor(label, publicKey, requestOf(fixture, publicKey)),

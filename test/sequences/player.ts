@@ -148,8 +148,11 @@ async function fillFixture(fixture: Fixture): Promise<void> {
     for (const step of migration.edits) editPapers(fixture, step);
     for (const name of fixture.history.papers.deks ?? []) writeAsApplication(fixture, name, 'source');
   }
-  if (keys.includes('fixed-ec') && holdsCertificates(fixture.kindOf('source'))) {
-    certify(fixture, 'source');
+  const count = migration?.certificatesPerPair;
+  const pairs = keys.filter((name) => name === 'fixed-ec' || (name === 'ec' && count !== undefined));
+  if (pairs.length === 0 || !holdsCertificates(fixture.kindOf('source'))) return;
+  for (let stored = 0; stored < (count ?? 1); stored += 1) {
+    certify(fixture, 'source', pairs);
     const args = ['-i', `files=${CERTIFICATES}`, '--device', 'target=hsm', '--yes'];
     await fixture.asApplication('source', ['run', 'store-certificates', ...args]);
     removeCertificates(fixture);

@@ -117,6 +117,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     for (const path of new Set(screen.match(FILE_OF_LOST_DEVICE))) steps.push(`put back ${path}`);
   }
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
+  if (/without_certificates=true|with the input without_certificates/.test(screen))
+    steps.push('edit input without_certificates true');
   if (screen.includes('rsa-oaep-sha256 into the column new-algorithm')) steps.push('edit algorithm add');
   if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');

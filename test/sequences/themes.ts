@@ -55,6 +55,8 @@ interface Migration {
   readonly unmodifiable?: readonly KeyName[];
   /** True for an old YubiHSM whose audit log is on, and whose application has a login of its own. */
   readonly hasAuditLog?: boolean;
+  /** Applies to the keys `ec` and `fixed-ec`. Absent: only `fixed-ec` has a certificate. */
+  readonly certificatesPerPair?: number;
   /** True for a new CloudHSM in FIPS mode, which lacks the padding of PKCS#1 v1.5. */
   readonly isFips?: boolean;
   /** Only for a second migration, whose old device is the new device of the first. */

@@ -4,6 +4,7 @@ import { everyNth, sized } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';
+import { requireWholeEnd } from './end.ts';
 import { nameOf, type Row, SEED } from './features.ts';
 import { requireNothingCleared, type Tally } from './knowing-less.ts';
 import { requireOneAnswer } from './one-answer.ts';
@@ -28,6 +29,8 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       beforeAll(async () => {
         migration = await playRow(player, row);
       });
+
+      it('the screens lead to the end', () => requireWholeEnd(player.restore(migration.retired)));
 
       // A row also makes up for the states that earlier rows did not have.
       it('law 1: knowing less clears nothing', () =>

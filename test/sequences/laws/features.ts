@@ -1,4 +1,5 @@
 /** The table of the features of a migration, and the combinations that cannot exist. */
+import { holdsCertificates } from '../stores.ts';
 import { coveringArray, type RowOf } from './covering-array.ts';
 
 const NO_OR_YES = [false, true] as const;
@@ -14,6 +15,8 @@ export const FEATURES = {
   /** Old keys that cannot be switched off: some keys of a token, or all keys of a YubiHSM whose audit log is on. */
   working: ['none', 'unmodifiable', 'logged'],
   copies: ['usual', 'exportable', 'expiring'],
+  /** The old pairs have no certificate, one that the target stores, one that goes into the folder, or two each. */
+  certificates: ['none', 'stored', 'folder', 'two'],
   list: NO_OR_YES,
   waves: NO_OR_YES,
   newNames: NO_OR_YES,
@@ -43,6 +46,7 @@ export const FEATURE_OF_FIELD: Readonly<Record<string, keyof Row>> = {
   trust: 'statements',
   'without-switch-off': 'working',
   inputs: 'copies',
+  certificates: 'certificates',
   approval: 'approval',
 };
 
@@ -52,7 +56,6 @@ export const EXCUSED_FIELDS: Readonly<Record<string, string>> = {
   migration: 'It is only a name. The third law has two names in one state directory.',
   sheet: 'It only says where the list is. A workbook gives the same rows as a CSV file.',
   requests: 'It only moves a folder that every migration with a replaced pair uses.',
-  certificates: 'It only moves a folder that every migration with a certified pair uses.',
   playbooks: 'A playbook of the operator can do anything, so no law says how its migration ends.',
 };
 
@@ -71,6 +74,12 @@ const CONSTRAINTS: Readonly<Record<string, (row: Partial<Row>) => boolean>> = {
     working === 'unmodifiable' && source !== 'pkcs11',
   'keyferry reads only the audit log of a YubiHSM.': ({ working, source = 'yubihsm' }) =>
     working === 'logged' && source !== 'yubihsm',
+  'Secret keys have no certificates, and the cluster stores none.': ({ certificates = 'none', kinds, source }) =>
+    certificates !== 'none' && (kinds === 'secret' || source === 'cloudhsm'),
+  'A certificate goes into the folder if, and only if, the target cannot store it.': ({ certificates, target }) =>
+    target !== undefined && certificates === (holdsCertificates(target) ? 'folder' : 'stored'),
+  'keyferry stores a second certificate for a key only on the plain token.': ({ certificates, source = 'pkcs11' }) =>
+    certificates === 'two' && source !== 'pkcs11',
   'Vault has none of the ciphers of whole files.': ({ source, data }) => source === 'vault' && data === true,
 };
 

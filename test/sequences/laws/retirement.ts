@@ -1,4 +1,4 @@
-/** Destroys the old keys. If some cannot be switched off, the operator follows the screens and pastes their blocks. */
+/** Destroys the old keys. The operator types each "Next", and pastes the blocks of the screens. */
 import { MAIN } from '../../support/cli/built-cli.ts';
 import { lastBlockOn } from '../../support/cli/pasted-block.ts';
 import { Operator } from '../operator.ts';
@@ -27,16 +27,8 @@ interface RetirementOptions {
 export async function retireKeys(player: Player, referee: Referee, options: RetirementOptions = {}): Promise<void> {
   const { fixture } = referee;
   if (!isToken(fixture.kindOf('source')) && !fixture.theme.migration?.hasAuditLog) return;
-  if (referee.truth.source.some(({ hasFixedUses }) => hasFixedUses))
-    await new Retirement(player, referee, options).finish();
-  else {
-    for (const step of ['retire 1', 'retire 2']) {
-      await player.continue(referee, [step]);
-      options.onStep?.(step);
-    }
-    // Step 3 asks for the statement, even if every key has a copy.
-    await player.continue(referee, ['wait', 'edit statement add', 'retire 3']);
-  }
+  const kill = options.kill === true && referee.truth.source.some(({ hasFixedUses }) => hasFixedUses);
+  await new Retirement(player, referee, { ...options, kill }).finish();
   const kept = referee.truth.source.filter(({ label }) => !fixture.history.papers?.leave?.has(originOf(label)));
   referee.require(
     'no-progress',

@@ -51,6 +51,7 @@ export function themeOf(row: Row): Theme {
       edits: editsOf(row),
       hasSpare: row.escrow,
       unmodifiable: row.working === 'unmodifiable' ? keys.filter((_key, index) => index % 2 === 0) : [],
+      certificatesPerPair: { none: 0, stored: 1, folder: 1, two: 2 }[row.certificates],
       hasAuditLog: row.working === 'logged',
     },
   };
