@@ -14,7 +14,6 @@ import { unreadableFile } from './read-file.ts';
 const GROUP_OR_OTHERS_WRITE = 0o022;
 const OTHERS_WRITE = 0o002;
 const GROUP_OR_OTHERS_READ = 0o044;
-const OTHERS_READ = 0o004;
 const STICKY = 0o1000;
 
 /** The largest number of symbolic links to follow. Linux has the same limit. */
@@ -51,7 +50,7 @@ export function requireTrustworthy(path: string, { isSecret }: { readonly isSecr
   if (first === undefined) return;
   if (flaws.every(({ kind }) => kind === 'read') && isCredential(path, way.file))
     throw unsafe(
-      `The secret file ${path} is a credential of systemd, and its mode does not show who can read it`,
+      `The secret file ${path} looks like a credential of systemd, and its mode does not show who can read it`,
       `For a secret in the devices file, write { command: [cat, ${JSON.stringify(resolve(path))}] }. Otherwise, let the service copy the file with: install -m 600`,
     );
   throw unsafe(first.message, remedyFor(flaws));
@@ -106,11 +105,12 @@ function remedyFor(flaws: readonly Flaw[]): string {
   return `${first}, and run: ${commands.join(' && ')}`;
 }
 
-/** systemd gives a service its credentials as read-only files with an ACL, whose mask shows in the group bits. */
-function isCredential(path: string, { mode }: Stats): boolean {
-  const folders = ['/run/credentials', process.env.CREDENTIALS_DIRECTORY || []].flat();
-  return (mode & OTHERS_READ) === 0 && folders.some((folder) => resolve(path).startsWith(`${resolve(folder)}/`));
-}
+/**
+ * systemd gives a service its credentials as read-only files with an ACL, whose mask shows in the group bits. They lie
+ * below /run/credentials, or below a folder with that name for the services of a user.
+ */
+const isCredential = (path: string, { mode }: Stats): boolean =>
+  (mode & 0o777) === 0o440 && resolve(path).includes('/credentials/');
 
 interface Way {
   readonly file: Stats;

@@ -1,7 +1,7 @@
 /** The exceptions of the guard for trusted files. The tests of the devices file have its ordinary refusals. */
 import { chmodSync, cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { isInstallers, requireTrustworthy } from '../../../src/storage/trusted-file.ts';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
@@ -30,13 +30,14 @@ test.each([
 });
 
 test('a credential of systemd gets a way that needs no chmod', () => {
-  const folder = folderOfTest();
+  const folder = join(folderOfTest(), 'credentials');
   const path = join(folder, 'pin');
-  writeFileSync(path, '1234', { mode: 0o440 });
+  mkdirSync(folder);
+  writeFileSync(path, '1234', { mode: 0o640 });
   const withHint = (text: string) => expect.objectContaining({ hint: expect.stringContaining(text) });
   const read = () => requireTrustworthy(path, { isSecret: true });
   expect(read).toThrow(withHint(`chmod 600 ${path}`));
-  vi.stubEnv('CREDENTIALS_DIRECTORY', folder);
+  chmodSync(path, 0o440);
   expect(read).toThrow(withHint(`{ command: [cat, "${path}"] }`));
   // The arguments of that command pass the same guard.
   expect(() => requireTrustworthy(path, { isSecret: false })).not.toThrow();
