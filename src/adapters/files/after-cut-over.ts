@@ -72,7 +72,8 @@ async function wasCutOver(file: Suspect): Promise<boolean> {
   if (newRow === undefined) return false;
   if (cutOver !== undefined) return true;
   // The new manifest also repeats the rows of unconverted files, and people may have corrected those since.
-  const differs = ['key', 'algorithm', 'iv'].some((name) => newRow[name]?.toLowerCase() !== row[name]?.toLowerCase());
+  const columns = file.isDataKey ? ['key', 'algorithm', 'iv'] : ['iv'];
+  const differs = columns.some((name) => newRow[name]?.toLowerCase() !== row[name]?.toLowerCase());
   return differs && !file.wasListedAs(newRow);
 }
 
