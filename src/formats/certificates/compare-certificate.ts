@@ -1,6 +1,7 @@
 /**
  * Compares a certificate that has come back from a CA with its request. The serial number, the validity, encodings,
- * the order of lists, additional names and stricter limits are no differences.
+ * the order of lists and additional names are no differences. A stricter limit is one if there is an old certificate,
+ * because applications may use all that the old certificate allows.
  */
 import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
 import { type CertificateChange, type ChangeName, namedIssuer } from '../../keys/certificate-changes.ts';
@@ -52,6 +53,8 @@ export function changesIn(certificate: Uint8Array, expected: Expected): readonly
   // OpenSSL marks a self-signed certificate as a CA by default.
   const mustBeLeaf = !isAuthority(asked) && (asked.has(COPIED['basic constraints']) || !isSelfSigned);
   if (mustBeLeaf && isAuthority(given)) add('restrictions', 'is a CA certificate, which was not requested');
+  if (expected.issuer !== undefined)
+    changes.push(...newLimits(asked, given), ...lostHostName(askedSubject.commonName, asked, given));
   return changes;
 }
 
@@ -194,4 +197,63 @@ function lostRestrictions(asked: Extensions, given: Extensions): readonly string
   const [before, now] = [asked, given].map((extensions) => extensions.get(COPIED['basic constraints'])?.value);
   if (before && now && isAuthority(given) && !keepsLimit(before, now, TAG.INTEGER)) lost.push('path length');
   return lost;
+}
+
+/** These extensions forbid nothing while they are absent. */
+const LIMITS: readonly (keyof typeof COPIED)[] = [
+  'name constraints',
+  'policy mappings',
+  'policy constraints',
+  'inhibit anyPolicy',
+  'TLS features',
+];
+
+/** Finds everything that the old certificate allows by its silence or by a wider limit, and the new one forbids. */
+function newLimits(old: Extensions, given: Extensions): readonly CertificateChange[] {
+  const changes: CertificateChange[] = [];
+  // RFC 5280 §4.2.1.3 and §4.2.1.12: each of these extensions forbids all that it does not list.
+  for (const name of ['key usage', 'extended key usage'] as const) {
+    const first = old.has(COPIED[name]) ? undefined : given.get(COPIED[name]);
+    if (first === undefined) continue;
+    const uses = usesIn(new Map([[first.type, first]])).map(({ words }) => words);
+    changes.push({ name: 'uses', text: `allows only ${uses.join(', ')}, while the old one has no ${name}` });
+  }
+
+  for (const [name, keeps] of RESTRICTIONS) {
+    const [before, now] = [old.get(COPIED[name])?.value, given.get(COPIED[name])?.value];
+    if (now === undefined || !LIMITS.includes(name)) continue;
+    if (before === undefined) changes.push({ name: 'restrictions', text: `adds ${name}` });
+    else if (keeps(before, now) && !keeps(now, before))
+      changes.push({ name: 'restrictions', text: `has stricter ${name}` });
+  }
+
+  const [before, now] = [pathLengthOf(old), pathLengthOf(given)];
+  if (isAuthority(old) && isAuthority(given) && now < before) {
+    const earlier = Number.isFinite(before) ? before : 'an unlimited one';
+    changes.push({ name: 'restrictions', text: `has the path length ${now} instead of ${earlier}` });
+  }
+  return changes;
+}
+
+const pathLengthOf = (extensions: Extensions): number =>
+  limitOf(partsOf(extensions, 'basic constraints').find(([tag]) => tag === TAG.INTEGER));
+
+const DNS_NAME = 0x82;
+
+function hostNamesIn(extensions: Extensions): readonly string[] {
+  const names = partsOf(extensions, 'alternative names').filter(([tag]) => tag === DNS_NAME);
+  return names.map((name) => Buffer.from(contentOf(name)).toString('latin1').toLowerCase());
+}
+
+/** The common name counts as a host name only while a certificate has no other host names (RFC 6125 §6.4.4). */
+function lostHostName(
+  commonName: string | undefined,
+  old: Extensions,
+  given: Extensions,
+): readonly CertificateChange[] {
+  const host = commonName?.toLowerCase() ?? '';
+  const names = hostNamesIn(given);
+  if (!/^[\w*-]+(?:\.[\w-]+)+$/.test(host) || hostNamesIn(old).length > 0 || names.length === 0) return [];
+  if (names.includes(host) || names.includes(host.replace(/^[^.]+/, '*'))) return [];
+  return [{ name: 'names', text: `has other host names, so its common name ${host} no longer counts as one` }];
 }
