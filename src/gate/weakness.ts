@@ -5,7 +5,7 @@
 
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
-import { idleUses } from '../keys/idle-uses.ts';
+import { impossibleUses } from '../keys/idle-uses.ts';
 import type { KeyRecord, Usage } from '../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
 
@@ -39,7 +39,7 @@ const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
 /** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
 export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
   const ofPublicKey = old.class === 'private' && isKind(settings, 'pkcs11') ? PUBLIC_USES : [];
-  return uses.filter((use) => !idleUses(old).includes(use) && !ofPublicKey.includes(use));
+  return uses.filter((use) => !impossibleUses(old).includes(use) && !ofPublicKey.includes(use));
 }
 
 /** Returns the names in `allow_lost` of all that the key lacks. */

@@ -17,3 +17,9 @@ export function idleUses(key: Pick<KeyRecord, 'class' | 'type' | 'algorithm'>): 
     type === 'generic-secret' || type === 'ec' || /^hmac-/.test(algorithm) || CURVE_BY_ALGORITHM.has(algorithm);
   return hasNoCipher && !isObjectClass(key.class) ? CIPHER_USES[key.class] : [];
 }
+
+/** No successor needs these uses. Devices have the attribute `derive` for RSA and Edwards keys, but no mechanism. */
+export function impossibleUses(key: Parameters<typeof idleUses>[0]): readonly Usage[] {
+  const cannotDerive = key.type === 'rsa' || key.algorithm === 'ed25519' || key.algorithm === 'ed448';
+  return cannotDerive ? [...idleUses(key), 'derive'] : idleUses(key);
+}

@@ -2,7 +2,7 @@
 
 import type { SignatureHash } from '../../formats/certificates/x509-parts.ts';
 import { keyDifference } from '../../keys/differences.ts';
-import { idleUses } from '../../keys/idle-uses.ts';
+import { impossibleUses } from '../../keys/idle-uses.ts';
 import { type KeyRef, labelText, usesIn } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
@@ -145,7 +145,7 @@ export function generatorActions<Store extends KeyStore>(
         if (typeof key !== 'object' || old === undefined) return [];
         const reason = `On ${open.name}, the type of a key decides its uses, so the successor lacks these`;
         return usesIn(old.attributes)
-          .filter((use) => key.attributes[use] !== true && !idleUses(old).includes(use))
+          .filter((use) => key.attributes[use] !== true && !impossibleUses(old).includes(use))
           .map((use) => keyDifference(use, true, reason));
       },
       target: required,

@@ -3,7 +3,7 @@
  * are fixed for ever, so they follow the old key and are never wider.
  */
 import type { Described } from '../../../device/kit/successors/kinds.ts';
-import { idleUses } from '../../../keys/idle-uses.ts';
+import { impossibleUses } from '../../../keys/idle-uses.ts';
 import { type KeyRef, keyAttributes, type Usage, usesIn } from '../../../keys/key-record.ts';
 import { exportable } from '../actions/new-object.ts';
 import {
@@ -98,7 +98,7 @@ export function successorObject(hsm: YubiHsm, args: Replaced, wanted: Described 
   const capabilities = capabilitiesOf(wanted, args, old);
   const attributes = attributesOf({ info: { ...kind, capabilities, origin: ORIGIN.generated }, isHalf: false });
   const described = { ...kindOf(kind), attributes };
-  const uses = usesIn(wanted.attributes).filter((use) => !idleUses(described).includes(use));
+  const uses = usesIn(wanted.attributes).filter((use) => !impossibleUses(described).includes(use));
   if (!uses.some((use) => attributes[use] === true))
     return `its successor on a YubiHSM would have none of its uses (${uses.join(', ') || 'none'}); ${BY_HAND}`;
   const notes = [

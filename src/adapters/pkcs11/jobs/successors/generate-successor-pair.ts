@@ -16,7 +16,8 @@ import {
   RENAME,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
-import { CURVES, inWords, keyAttributes, usageOf } from '../../../../keys/key-record.ts';
+import { impossibleUses } from '../../../../keys/idle-uses.ts';
+import { CURVES, inWords, keyAttributes, type Usage, usageOf, usesIn } from '../../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../../keys/public-key.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
@@ -47,6 +48,7 @@ import { canSign, signRandomData } from '../../operations/signature.ts';
 import { generationFindings, OTHER_GENERATOR } from '../../probes/generation-trial.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
+import { droppedUses, type IdleChoice, trialFindings, withUses } from './accepted-uses.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR_PAIR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -75,12 +77,33 @@ async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
     ...(record === undefined ? [] : successorFindings(token, record)),
     ...(record === undefined ? [] : await ecdhFindings(token, record)),
-    ...(await trialFindings(token, requireSuccessor(token, args))),
+    ...(await trialFindings(token, choiceFor(token, args))),
     finding,
   ];
 }
 
-async function trialFindings(token: Token, successor: NewPair): Promise<readonly Finding[]> {
+function choiceFor(token: Token, args: Args): IdleChoice {
+  const successor = requireSuccessor(token, args);
+  return {
+    idle: usesIn(successor.attributes.private, impossibleUses({ class: 'private', ...successor.kind })),
+    allowLost: args['allow-lost'],
+    trial: (dropped) => tryPair(token, pairWith(successor, dropped, false)),
+  };
+}
+
+const OF_PUBLIC_KEY: Partial<Record<Usage, Usage>> = { decrypt: 'encrypt', unwrap: 'wrap' };
+
+/** `uses` are those of the private key. */
+function pairWith(pair: NewPair, uses: readonly Usage[], value: false | undefined): NewPair {
+  const { public: ofPublic, private: ofPrivate } = pair.attributes;
+  const publicUses = uses.map((use) => OF_PUBLIC_KEY[use] ?? use);
+  return {
+    ...pair,
+    attributes: { public: withUses(ofPublic, publicUses, value), private: withUses(ofPrivate, uses, value) },
+  };
+}
+
+async function tryPair(token: Token, successor: NewPair): Promise<readonly Finding[]> {
   const type = await pairGenerator(token, successor.kind);
   if (typeof type === 'string') return [block(type)];
   const templates = pairTemplates(token, successor, '');
@@ -160,7 +183,8 @@ export const generateSuccessorPair = pkcs11Creation({
     // The plan may be old, or another program may have used the id since.
     const finding = await token.guard('reading', 'look for its successor', () => findingFor(token, args));
     if (finding.level !== 'note') throw token.fail('key-stale', `${inWords(args.like.locator)}: ${finding.reason}.`);
-    const successor = requireSuccessor(token, args);
+    const dropped = await token.guard('reading', 'check key generation', () => droppedUses(choiceFor(token, args)));
+    const successor = pairWith(requireSuccessor(token, args), dropped, false);
     const mechanism = await token.guard('reading', 'check key generation', () => pairGenerator(token, successor.kind));
     if (typeof mechanism !== 'number') throw token.fail('capability-missing', `${mechanism}.`);
     const restrictions = await token.guard('reading', 'check the restrictions of the key', () =>
@@ -170,7 +194,8 @@ export const generateSuccessorPair = pkcs11Creation({
     return [privateKey, publicKey];
   },
   async compare(token, { args, mark }, { name, handles: [privateKey, publicKey = 0n] }) {
-    const templates = pairTemplates(token, requireSuccessor(token, args), name.id);
+    const successor = pairWith(requireSuccessor(token, args), choiceFor(token, args).idle, undefined);
+    const templates = pairTemplates(token, successor, name.id);
     return done(
       {
         private_key: token.ref(name),

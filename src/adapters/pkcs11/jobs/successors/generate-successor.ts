@@ -16,8 +16,9 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
+import { impossibleUses } from '../../../../keys/idle-uses.ts';
 import type { KeyRef } from '../../../../keys/key-record.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import { inWords, type Usage, usesIn } from '../../../../keys/key-record.ts';
 import { addTo } from '../../../../lists-by-key.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
@@ -41,6 +42,7 @@ import { differences } from '../../objects/template.ts';
 import { OTHER_GENERATOR } from '../../probes/generation-trial.ts';
 import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
+import { droppedUses, type IdleChoice, trialFindings, withUses } from './accepted-uses.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -82,6 +84,20 @@ const placeOf = ({ id, label }: Pick<ObjectName, 'id' | 'label'>): string => (id
 
 const AES_SUCCESSOR = 'for an AES successor, use -i type=aes-256';
 
+function choiceFor(token: Token, args: Args): IdleChoice {
+  const successor = requireSuccessor(token, args);
+  const wayOn = successor.type === 'des3' ? AES_SUCCESSOR : OTHER_GENERATOR;
+  return {
+    idle: usesIn(successor.attributes, impossibleUses({ class: 'secret', type: successor.type })),
+    allowLost: args['allow-lost'],
+    trial: (dropped) => trySecretKey(token, keyWith(successor, dropped, false), kindOf(successor), wayOn),
+  };
+}
+
+function keyWith(key: NewSecretKey, uses: readonly Usage[], value: false | undefined): NewSecretKey {
+  return { ...key, attributes: withUses(key.attributes, uses, value) };
+}
+
 async function findingsFor(token: Token, existing: Existing, args: Args): Promise<readonly Finding[]> {
   const successor = successorOf(token, args);
   if (typeof successor === 'string') return [block(successor)];
@@ -98,12 +114,7 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const losses = [
     ...(await restrictionFindings(token, kind, args)),
     ...successorFindings(token, { ...successor, ...kind }),
-    ...(await trySecretKey(
-      token,
-      successor,
-      kindOf(successor),
-      successor.type === 'des3' ? AES_SUCCESSOR : OTHER_GENERATOR,
-    )),
+    ...(await trialFindings(token, choiceFor(token, args))),
   ];
   const replaced = successorNote(successor);
   if (other === undefined) return [...losses, replaced];
@@ -140,7 +151,8 @@ export const generateSuccessor = pkcs11Creation({
     }
   },
   async create(token, { args, mark }, { id }) {
-    const successor = requireSuccessor(token, args);
+    const dropped = await token.guard('reading', 'check key generation', () => droppedUses(choiceFor(token, args)));
+    const successor = keyWith(requireSuccessor(token, args), dropped, false);
     const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
     const restrictions = await token.guard('reading', 'check the restrictions of the key', () =>
       restrictionTemplate(token, kind, args, mark),
@@ -148,7 +160,8 @@ export const generateSuccessor = pkcs11Creation({
     return [await generateSecretKey(token, { ...successor, restrictions }, id)];
   },
   async compare(token, { args, mark }, { name, handles: [handle] }) {
-    const template = secretKeyTemplate(token, requireSuccessor(token, args), name.id);
+    const successor = keyWith(requireSuccessor(token, args), choiceFor(token, args).idle, undefined);
+    const template = secretKeyTemplate(token, successor, name.id);
     return done({ key: token.ref(name) }, [
       ...(await differences(token, handle, template)),
       ...(await lostRestrictions(token, handle, name, args, mark)),
