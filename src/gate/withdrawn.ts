@@ -2,9 +2,10 @@
  * A run of `retire` can wait for days, and people change their minds in that time. This file says whether the migration
  * as it is now still lets such a run retire a key, whoever has signed the run.
  */
+
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
-import { type Listing, statementOf } from '../plan-model/key-list.ts';
+import { type Listing, namedKey, statementOf } from '../plan-model/key-list.ts';
 
 export interface PlannedRetirement {
   /** The name of the migration. */
@@ -24,7 +25,7 @@ export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }
   if (own === undefined || choices === undefined)
     return own?.problem ?? `the file of the migration ${migration} is missing, or names another migration now`;
   const decision = ledger.find(key)?.decision;
-  const reason = choices.whyLeft(key.locator) ?? choices.whyUnlisted(key.locator, listing);
+  const reason = choices.whyLeft(namedKey(key)) ?? choices.whyUnlisted(key.locator, listing);
   if (reason !== null) return reason;
   if (decision !== undefined) return `it is left behind by ${decision.by}: ${decision.reason}`;
   if (!ledger.migrationsOf(key.locator.serial).includes(own)) return `${own.file} names another old device now`;

@@ -4,6 +4,7 @@
  * remembers every row that has ever named an object of the device. So deleting the row, or using another list, does not
  * remove the binding.
  */
+
 import { createHash } from 'node:crypto';
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -12,6 +13,7 @@ import { pathExists } from '../storage/write-file.ts';
 import type { Content, Seal } from './content-seals.ts';
 import type { Decision } from './entry.ts';
 import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
+import { typesOf } from './leave-types.ts';
 import { ledgerPath, valuesIn, writeLines } from './records.ts';
 
 const FORMAT = 1;
@@ -35,7 +37,8 @@ export interface Subject {
 const digestOf = (...parts: readonly string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 16);
 
-const rowName = ({ form, id, by, reason }: NamingRow): string => digestOf(form, id, by, reason);
+const rowName = ({ form, id, by, reason, type }: NamingRow): string =>
+  type === undefined ? digestOf(form, id, by, reason) : digestOf(form, id, by, reason, type);
 
 /**
  * A keystore is identified by its name and label. Its serial number changes with its content, so the bindings would be
@@ -84,7 +87,9 @@ export class Decisions {
     const isBoundElsewhere = this.#leave === null && rows.some((row) => this.#bound.has(rowName(row)));
     let decision: Decision | undefined;
     for (const row of rows) {
-      const name = rowName(row);
+      // Versions up to 0.5.0 have bound every row without its type.
+      const untyped = rowName({ ...row, type: undefined });
+      const name = this.#bound.has(untyped) && !this.#bound.has(rowName(row)) ? untyped : rowName(row);
       const isEarlier = row.by === earlier?.by && row.reason === earlier.reason;
       if (this.#bound.has(name) || isBoundElsewhere) {
         if (!(await this.#covers(name, contents))) continue;
@@ -142,7 +147,10 @@ export class Decisions {
 
 /**
  * Rebuilds the rows of the list for `leave` from a decision that a check has recorded. The record does not say by which
- * name the row referred to the object, so the result has one row for each possible name.
+ * name the row referred to the object, so the result has one row for each possible name and type.
  */
-const rowsBehind = ({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] =>
-  formsOfObject(object).flatMap((form) => [...new Set(['', object.id])].map((id) => ({ by, reason, form, id })));
+function rowsBehind({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] {
+  const ids = [...new Set(['', object.id])];
+  const names = formsOfObject(object).flatMap((form) => ids.map((id) => ({ form, id })));
+  return [undefined, ...typesOf(object)].flatMap((type) => names.map((name) => ({ by, reason, type, ...name })));
+}

@@ -13,6 +13,7 @@ import { readNamedFile } from '../storage/read-file.ts';
 import { columnOf, csvTable, type TableRow } from '../storage/table.ts';
 import { decodeText, stripByteOrderMark } from '../storage/text.ts';
 import type { Decision } from './entry.ts';
+import { hasType, isWrittenType, type Typed } from './leave-types.ts';
 
 /** Enough for 100,000 objects with long reasons. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -21,6 +22,7 @@ const MAX_BYTES = 64 * 1024 * 1024;
 const TITLES = {
   label: ['label', 'name', 'key', 'object'],
   id: ['id'],
+  type: ['type'],
   by: ['by', 'decided by', 'who', 'owner'],
   reason: ['reason', 'why'],
 } as const;
@@ -32,17 +34,19 @@ interface Row extends Decision {
   readonly label: string;
   /** In lower-case hex. */
   readonly id: string;
+  /** Absent unless the row has a type that `--write-leave` writes. */
+  readonly type?: string | undefined;
 }
 
 /** An object as a list names it. `label` and `id` are hex. An object without both is listed under its name. */
-export interface NamedObject extends Versioned {
+export interface NamedObject extends Versioned, Typed {
   readonly label: string;
   readonly id: string;
   readonly name?: string;
 }
 
 /** A decision, with the name and the id by which its row finds objects. */
-export interface NamingRow extends Decision {
+export interface NamingRow extends Decision, Pick<Row, 'type'> {
   /** See `formsOfKey`. */
   readonly form: string;
   /** Empty if the row has no id. */
@@ -73,18 +77,20 @@ export class LeaveList {
     return [...this.#unused].map(({ place, label, id }) => `${place} (${label || `id ${id}`})`);
   }
 
-  /** Goes only by the name. Whether the decision still covers the object is a question for `Decisions`. */
+  /** Goes only by the name and the type. Whether the decision still covers the object is a question for `Decisions`. */
   find(object: NamedObject): Decision | undefined {
     const [row] = this.rowsFor(object);
     return row && { by: row.by, reason: row.reason };
   }
 
-  /** A row with a label and an id must match both. */
+  /** An object must match the label, the id and the type, as far as a row has them. */
   rowsFor(object: NamedObject): readonly NamingRow[] {
     return formsOfObject(object).flatMap((form) => {
-      const rows = (this.#rows.get(form) ?? []).filter(({ id }) => id === '' || id === object.id);
+      const rows = (this.#rows.get(form) ?? []).filter(
+        ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),
+      );
       for (const row of rows) this.#unused.delete(row);
-      return rows.map(({ by, reason, id }) => ({ by, reason, form, id }));
+      return rows.map(({ by, reason, id, type }) => ({ by, reason, form, id, type }));
     });
   }
 }
@@ -111,7 +117,7 @@ function rowsIn(text: string, file: string, problems: Problems): readonly Row[] 
 
 function columnsIn(titles: readonly string[]): Columns | null {
   const find = (name: keyof Columns): number => columnOf(titles, TITLES[name]);
-  const columns = { label: find('label'), id: find('id'), by: find('by'), reason: find('reason') };
+  const columns = { label: find('label'), id: find('id'), type: find('type'), by: find('by'), reason: find('reason') };
   return Math.max(columns.label, columns.id) >= 0 && columns.by >= 0 && columns.reason >= 0 ? columns : null;
 }
 
@@ -136,5 +142,6 @@ function rowOf(
     const why = whyNoStatement(cell(name).text);
     if (why !== null) refuse(name, `the column ${name} is no decision: ${why}`);
   }
-  return { place: `${file}:${line}`, label, id, by: cell('by').text, reason: cell('reason').text };
+  const type = isWrittenType(cell('type').text) ? cell('type').text : undefined;
+  return { place: `${file}:${line}`, label, id, type, by: cell('by').text, reason: cell('reason').text };
 }

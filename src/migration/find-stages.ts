@@ -29,6 +29,7 @@ import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { lateCorrections } from './late-corrections.ts';
+import { leftKeysNotice } from './left-keys.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
@@ -90,6 +91,8 @@ export async function findKeyStages(
   ledger.noteName({ name: migration.from, serial });
   const listed = await listedIn(work, records, { serial, ledger });
   await witness?.surveyed(survey.keys, listed);
+  const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
+  if (leftKeys) await work.caller.notice(leftKeys);
   const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
   const isChosen = isChosenBy(listed, leave);
   const along = versionsAlong(work, records, isChosen);
@@ -210,7 +213,8 @@ async function keyStages(
   if (migration.escrow !== undefined) {
     // A key that has moved already gets its escrow copy now.
     const isMoving = (key: SurveyedKey): boolean =>
-      key.route === 'nothing' || (playbookFor(work, key) !== undefined && !isBlocked(key));
+      (key.route === 'nothing' && !key.record.isCertificate) ||
+      (playbookFor(work, key) !== undefined && !isBlocked(key));
     const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
     const locators = moving.map(({ record }) => record.locator);
     if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));

@@ -231,6 +231,6 @@ async function ownKeys(
   );
   const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
   const isLeft = ({ key, result }: CheckedKey): boolean =>
-    result.decision !== undefined || Boolean(leave?.find(key.locator));
+    result.decision !== undefined || Boolean(leave?.find({ kind: key.kind, ...key.locator }));
   return { own: all.filter((each) => isListed(each, listed) && !isLeft(each)), listed };
 }

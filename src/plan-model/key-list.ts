@@ -1,6 +1,6 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
 import type { Versioned } from '../keys/key-name.ts';
-import type { Locator, NewName } from '../keys/key-record.ts';
+import { type KeyRecord, keyKind, type Locator, type NewName } from '../keys/key-record.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
@@ -16,12 +16,19 @@ export interface NamedObject extends Pick<Locator, 'id' | 'label'>, Versioned {
   readonly class: string;
 }
 
-export const namedKey = ({
-  locator,
-  versionOf,
-  versions,
-}: { readonly locator: Locator } & Versioned): Locator & Versioned =>
-  versionOf === undefined && versions === undefined ? locator : { ...locator, versionOf, versions };
+type KnownKey = Versioned & Pick<KeyRecord, 'locator'> & Partial<Pick<KeyRecord, 'bits' | 'algorithm'>>;
+
+/** `kind` is for example `aes-256`. The list under `leave` compares it. */
+interface WithKind {
+  readonly kind?: string;
+}
+
+export function namedKey(key: KnownKey & WithKind): Locator & Versioned & WithKind {
+  const { locator, versionOf, versions, bits, algorithm } = key;
+  const kind = bits === undefined ? key.kind : keyKind({ type: locator.type, bits, algorithm });
+  const named = kind ? { kind, ...locator } : locator;
+  return versionOf === undefined && versions === undefined ? named : { ...named, versionOf, versions };
+}
 
 /** A key must match every field that its row has. */
 export interface KeyRow extends Listing {
