@@ -13,6 +13,7 @@
  */
 
 import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
+import type { CertificateBond } from '../keys/certificate-owners.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
@@ -107,6 +108,10 @@ export interface OtherObject {
   readonly role?: { readonly isAuthority: boolean; readonly isSelfSigned: boolean; readonly lastDay: string };
   /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
   readonly owners: readonly string[];
+  /** Names the same keys with their labels, because several keys can have one id. Absent: the ids are enough. */
+  readonly bonds?: readonly CertificateBond[];
+  /** For a certificate that stands alone: the public keys (SPKI, hex) whose private keys would take it along. */
+  readonly certifiedKeys?: readonly string[];
   /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
   readonly parts?: readonly string[];
   /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */

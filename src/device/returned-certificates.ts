@@ -12,6 +12,7 @@ import {
   isCertificates,
   nameIn,
   newest,
+  ownCertificates,
 } from '../formats/certificates/certificates.ts';
 import { chainEnds, isRoot, isSignedBy, issuersOf, whyInvalid } from '../formats/certificates/chain.ts';
 import { changesIn, type Expected } from '../formats/certificates/compare-certificate.ts';
@@ -53,8 +54,8 @@ export function certificatesToReplace(old: Certificates): readonly X509Certifica
   if (first === undefined) return [];
   const demands = [parsed(first)];
   const known = withIssuers(old).map(parsed);
-  // Some programs store a whole chain under the id of its key.
-  for (const certificate of chainEnds(old.certificates.map(parsed)).sort(byAge))
+  // A key that shows no public key owns all certificates with its id, and some programs store a whole chain there.
+  for (const certificate of chainEnds(ownCertificates(old).map(parsed)).sort(byAge))
     if (!hasExpired(certificate) && !demands.some((newer) => hasRenewed(newer, certificate, known)))
       demands.push(certificate);
   return demands;

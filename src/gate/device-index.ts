@@ -2,8 +2,10 @@
  * Finds the keys of a device that may be the copy of a key, by name or by material. Each list is read once, when it is
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
+
 import { type BoundDevice, isKind, notYet, type OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { ObjectsOfKeys } from '../keys/certificate-owners.ts';
 import { compactLocator, onlyCopy } from '../keys/compact-record.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../keys/key-name.ts';
@@ -21,7 +23,7 @@ const labelName = ({ class: keyClass, label }: Locator): string => `${keyClass}/
 const fullName = (key: Locator): string => `${labelName(key)}/${key.id}`;
 
 interface Certificates {
-  readonly byOwner: ReadonlyMap<string, readonly OtherObject[]>;
+  readonly byOwner: ObjectsOfKeys<OtherObject>;
   readonly digests: ReadonlySet<string | null>;
   readonly byPublicKey: ReadonlyMap<string | undefined, readonly OtherObject[]>;
 }
@@ -119,7 +121,12 @@ export class DeviceIndex {
 
   /** Returns the certificates that move together with the private key: its own, and those of their issuers. */
   async certificatesOf(key: Locator): Promise<readonly OtherObject[]> {
-    return key.class === 'private' ? ((await this.#certificates()).byOwner.get(key.id) ?? []) : [];
+    return key.class === 'private' ? (await this.#certificates()).byOwner.takenBy(key) : [];
+  }
+
+  /** False if the key has no certificate, or only one with its id and another public key. */
+  async isCertified(key: Locator): Promise<boolean> {
+    return key.class === 'private' && (await this.#certificates()).byOwner.chainsOf(key).length > 0;
   }
 
   async hasCertificate({ digest }: OtherObject): Promise<boolean> {
@@ -134,17 +141,18 @@ export class DeviceIndex {
   }
 
   /**
-   * Returns the roles of the certificates that have the public key of this private key. Some keys show their public key
-   * only by a signature. If that is impossible or not allowed, the certificates with the id of the key count.
+   * Returns the roles of the certificates of this private key. A device that has one key under two ids lists a
+   * certificate with only one of them, so the public key is asked for too. Some keys show it only by a signature.
    */
   async rolesOf(key: Locator, mayUseKey = true): Promise<readonly OtherObject['role'][]> {
     const { byOwner, byPublicKey } = await this.#certificates();
-    if (byPublicKey.size === 0) return [];
+    const own = byOwner.ownOf(key);
+    if (own.length > 0 || byPublicKey.size === 0 || !mayUseKey) return own.map(({ role }) => role);
     const ref = refOn(this.bound, { ...key, fingerprint: null });
-    const spki = mayUseKey ? await this.bound.device.publicKey(ref).catch(onCode('capability-missing', null)) : null;
-    const own =
-      spki === null ? byOwner.get(key.id)?.filter(({ id }) => id === key.id) : byPublicKey.get(spkiSha256(spki));
-    return own?.map(({ role }) => role) ?? [];
+    const spki = await this.bound.device.publicKey(ref).catch(onCode('capability-missing', null));
+    const certifying = spki === null ? [] : (byPublicKey.get(spkiSha256(spki)) ?? []);
+    // The device has already decided between the keys with one id.
+    return certifying.filter(({ bonds = [] }) => !bonds.some(({ id }) => id === key.id)).map(({ role }) => role);
   }
 
   #names(): Promise<Readonly<Record<'byName' | 'byLabel', Keys>>> {
@@ -169,7 +177,7 @@ export class DeviceIndex {
         if (!hasCode(error, 'device-refused') || !isKind(settings, 'key-generator')) throw error;
         const [findings = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
         if (!findings.some(({ cause }) => cause === 'lost-certificates')) throw error;
-        return { byOwner: new Map(), digests: new Set(), byPublicKey: new Map() };
+        return { byOwner: new ObjectsOfKeys([]), digests: new Set(), byPublicKey: new Map() };
       }
     });
   }
@@ -185,8 +193,7 @@ export class DeviceIndex {
         throw new KeyferryError('device-refused', `${name}: could not list ${failed.name}.`, { device: name });
       }
       const all = listed?.filter(({ kind }) => kind === 'certificate') ?? [];
-      const byOwner = new Map<string, OtherObject[]>();
-      for (const certificate of all) for (const owner of certificate.owners) addTo(byOwner, owner, certificate);
+      const byOwner = new ObjectsOfKeys(all);
       const digests = new Set(all.map(({ digest }) => digest));
       return { byOwner, digests, byPublicKey: groupBy(all, ({ publicKey }) => publicKey) };
     });

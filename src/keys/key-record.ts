@@ -270,9 +270,9 @@ export interface KeyRecord {
   readonly hasRefusedType?: true;
   /** True for the credentials of the device itself, such as an authentication key. No migration has to move them. */
   readonly isLogin?: true;
-  /** True for an object of the inventory that is the certificate of a private key. It counts with that key. */
+  /** True for an object of the inventory that is a certificate. It counts with its key, or as another object. */
   readonly isCertificate?: true;
-  /** True for an object of the inventory that is a certificate, if the device has no private key with its id. */
+  /** True for an object of the inventory that is a certificate, if no private key takes it along. */
   readonly isLoneCertificate?: true;
   /** True if the devices file says that the device refuses to switch off the uses of its keys. */
   readonly isOnFixedDevice?: true;

@@ -2,9 +2,10 @@
 import { quantity } from '../encoding/quantities.ts';
 import type { KeyRecord } from './key-record.ts';
 
-type Countable = Pick<KeyRecord, 'class' | 'isLogin'>;
+type Countable = Pick<KeyRecord, 'class' | 'isLogin' | 'isCertificate'>;
 
-export const countsAsKey = (record: Countable): boolean => record.class !== 'public' && record.isLogin !== true;
+export const countsAsKey = (record: Countable): boolean =>
+  record.class !== 'public' && record.isLogin !== true && record.isCertificate !== true;
 
 /** Returns for example `4 public keys and 1 login key`, or an empty text if all records count. */
 export function uncountedText(records: readonly Countable[]): string {

@@ -5,11 +5,12 @@
  * the ledger, and the gate reads it.
  */
 
-import type { KeyDevice } from '../device/adapter.ts';
+import type { KeyDevice, OtherObject } from '../device/adapter.ts';
 import { isPublicObject } from '../device/adapter.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
+import { fingerprintOf } from '../keys/fingerprint.ts';
 import { formsOfKey, hasName, type Versioned } from '../keys/key-name.ts';
 import {
   canReadData,
@@ -303,17 +304,24 @@ export class Ledger {
   destroyedPairs(serial: string): IsOfPair {
     const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
       destroyed !== undefined && locator.serial === serial && locator.class === 'private';
-    const pairs = [...this.keys()].filter(isDestroyedPair).map(({ locator }) => locator);
+    // Earlier releases have destroyed exportable keys of a YubiHSM without a look at their certificates.
+    const isYubiHsm = this.devices.get(serial)?.device.adapter === 'yubihsm';
+    const entries = [...this.keys()].filter((entry) => isDestroyedPair(entry) && !(isYubiHsm && entry.exportable));
+    const pairs = entries.map(({ locator }) => locator);
+    const publicKeys = new Map<string, Set<string>>();
+    for (const { mark } of entries)
+      if (mark?.fingerprint.method === 'public-key')
+        publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
     const ids = new Set(pairs.map(({ id }) => id));
     const labels = new Set(pairs.flatMap(({ id, label }) => (id === '' && label !== '' ? label : [])));
     for (const { serial: place, object } of this.objects.values())
       if (place === serial && object.id === '' && isPublicObject(object)) labels.delete(object.label);
-    return isNamedIn(ids, labels);
+    return isAmong(ids, labels, publicKeys);
   }
 
   /**
-   * A YubiHSM lists certificates among its keys. True if a run has destroyed the key that owned this one. Only a
-   * non-exportable key owns its certificate there.
+   * A YubiHSM lists certificates among its keys. True if a run has destroyed the key with the id of this one.
+   * The certificate of an exportable key still counts, until a check finds it elsewhere.
    */
   isOfDestroyedPair({ locator, isLoneCertificate }: Pick<KeyView, 'locator' | 'isLoneCertificate'>): boolean {
     const hasOwned = ({ locator: { serial, id, class: keyClass }, destroyed, exportable }: KeyEntry): boolean =>
@@ -463,10 +471,21 @@ export class Sightings {
 export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>
   [manifest, deks].filter((each) => each !== undefined);
 
-export type IsOfPair = (object: Pick<Locator, 'id' | 'label'>) => boolean;
+export type IsOfPair = (object: Pick<OtherObject, 'id' | 'label' | 'certifiedKeys'>) => boolean;
 
-/** This is outside the class, because a closure there would keep the ledger in memory. */
-const isNamedIn =
-  (ids: ReadonlySet<string>, labels: ReadonlySet<string>): IsOfPair =>
-  ({ id, label }) =>
-    id === '' ? labels.has(label) : ids.has(id);
+/**
+ * This is outside the class, because a closure there would keep the ledger in memory. `publicKeys` maps each salt to
+ * the fingerprints with that salt.
+ */
+function isAmong(
+  ids: ReadonlySet<string>,
+  labels: ReadonlySet<string>,
+  publicKeys: ReadonlyMap<string, ReadonlySet<string>>,
+): IsOfPair {
+  const isKnown = (spki: string): boolean =>
+    [...publicKeys].some(([salt, values]) =>
+      values.has(fingerprintOf('public-key', Buffer.from(salt, 'hex'), Buffer.from(spki, 'hex')).value),
+    );
+  return ({ id, label, certifiedKeys = [] }) =>
+    (id === '' ? labels.has(label) : ids.has(id)) || certifiedKeys.some(isKnown);
+}

@@ -6,7 +6,7 @@
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { isRsaCipher } from '../gate/needs/unlisted-data.ts';
 import { RSA_PADDINGS } from '../gate/samples.ts';
-import { shownName, usesIn } from '../keys/key-record.ts';
+import { locatorName, shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { needsTrustStatement } from '../ledger/trust-rule.ts';
 import { namedKey } from '../plan-model/key-list.ts';
@@ -40,7 +40,7 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
       view: viewOf(record),
       entry,
       isReplaced: fate === 'successor',
-      isCertified: record.class === 'private' && (survey.certificates.get(record.id) ?? []).length > 0,
+      isCertified: survey.certificates.has(locatorName(record.locator)),
       isTrustAnchor: anchors.has(record),
       lacksPadding: losesPadding && isRsaCipher(record.type, usesIn(record.attributes)),
     };

@@ -7,6 +7,7 @@ import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import type { Draft } from './draft.ts';
@@ -19,6 +20,7 @@ import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } 
 import { reasonsToSkip } from './selection/stage-files.ts';
 import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
+import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
 import { withNamedSuccessors } from './target/named-successors.ts';
 import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-names.ts';
 import { withOwnIds } from './target/successor-ids.ts';
@@ -170,6 +172,8 @@ async function keyCandidates(
     // V8 gives an empty object room for four fields, so the mechanism can be added later without more memory.
     return Object.assign({}, { kind: 'key', record } as const, listing, newName !== listing?.newName && { newName });
   };
+  // Only the backup of a YubiHSM can wrap an object that is no key, and it names its mechanism.
+  const skipsCertificates = choosesMechanisms(playbook);
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)
     .map(
@@ -179,6 +183,7 @@ async function keyCandidates(
         source: sourceOf(record),
         // An object of an unknown type is usually no key, so the steps may skip it.
         problem: isAmbiguous ? AMBIGUOUS : (isUnclear && record.type !== 'other' && record.reason) || undefined,
+        ...(skipsCertificates && record.isCertificate && { skip: 'is a certificate, and no key' }),
       }),
     );
   // The keys are sorted, so those with the same name are neighbours.
@@ -212,7 +217,7 @@ async function keyCandidates(
         : { serial, keys: names.length, ...(lacksNamedKey({ keys, over, inputs }) && { lacksNamedKey: true }) },
     leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
     present,
-    candidates: withDistinctNames(named, context),
+    candidates: withoutIdsOfCopies(withDistinctNames(named, context), context, present),
     warnings,
   };
 }

@@ -1,9 +1,11 @@
 /** Finds the certificates of a key by its public key and by signatures, because PEM and JWK sets state no links. */
+
 import type { X509Certificate } from 'node:crypto';
 import type { StoredObject } from '../../device/store/key-store.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import type { Certificates } from '../../formats/certificates/certificates.ts';
+import { ownersAmong } from '../../keys/certificate-owners.ts';
 import { labelHex, readable } from '../../keys/key-record.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
 import type { NamedCertificate } from './contents.ts';
@@ -25,12 +27,15 @@ export class Chains {
   readonly #byId: ReadonlyMap<string, readonly Link[]>;
   readonly #issuers = new Map<Link, readonly Link[]>();
 
-  constructor(certificates: readonly NamedCertificate[]) {
+  constructor(certificates: readonly NamedCertificate[], keys: readonly HeldKey[]) {
+    const ownersOf = ownersAmong(keys.flatMap(({ id, spki }) => (spki ? { id, label: '', spki } : [])));
     // Java repeats the certificate of an issuer in each chain.
     const links = new Map<string, Link>();
     for (const { alias, certificate } of certificates) {
       if (links.has(certificate.fingerprint256)) continue;
-      const id = keyIdentifier(certificateFields(certificate.raw).publicKey);
+      // A file gives a certificate no id, so it gets the id of its key, or else one like it.
+      const spki = certificateFields(certificate.raw).publicKey;
+      const id = ownersOf({ id: '', label: '', spki }).keys[0]?.id ?? keyIdentifier(spki);
       const name = readable(alias || (/^CN=(.+)$/m.exec(certificate.subject ?? '')?.[1] ?? id));
       links.set(certificate.fingerprint256, { certificate, name, id });
     }

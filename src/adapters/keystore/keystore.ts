@@ -26,7 +26,7 @@ export class Keystore implements KeyStore<HeldKey> {
   constructor(file: KeystoreFile) {
     this.#file = file;
     this.#fileKeys = keysOf(file);
-    this.chains = new Chains(file.certificates);
+    this.chains = new Chains(file.certificates, this.#fileKeys);
     // A private key brings its public key along.
     const pairs = new Set(this.#fileKeys.map(({ id }) => id));
     this.#extras = file.others.filter(

@@ -24,6 +24,8 @@ import type { Arguments, Source } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
+import { bondsOf, ownedThrough, ownersAmong } from '../../keys/certificate-owners.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import {
   carriesMark,
@@ -176,11 +178,18 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice, CarriesKey
     });
     await parcel.load();
     for (const packed of parcel.index.current()) {
-      const { class: keyClass, id: owner } = packed.record.locator;
-      if (keyClass !== 'private' || packed.problem !== null) continue;
-      const { certificates, issuers } = parcel.contentOf(packed);
-      for (const { der, label, id = owner } of [...certificates, ...issuers])
-        objects.push(listedObject({ kind: 'certificate', id, label, owners: [owner] }, der, null));
+      const { locator } = packed.record;
+      if (locator.class !== 'private' || packed.problem !== null) continue;
+      const { certificates, issuers, publicKey } = parcel.contentOf(packed);
+      const key = { id: locator.id, label: locator.label, spki: publicKey && spkiFromPem(publicKey.pem) };
+      const ownersOf = ownersAmong([key]);
+      // Everything in the file of a key moves with that key, whatever its id is.
+      const kinds = certificates.map(({ der }) => ownersOf({ ...key, spki: certificateFields(der).publicKey }).kind);
+      for (const [at, { der, label, id = key.id }] of [...certificates, ...issuers].entries()) {
+        const kind = kinds[at] ?? (kinds.includes('own') ? 'own' : 'stray');
+        const bonds = bondsOf({ keys: [key], kind }, at >= certificates.length);
+        objects.push(listedObject({ kind: 'certificate', id, label, ...ownedThrough(bonds) }, der, null));
+      }
     }
     return objects;
   }

@@ -33,7 +33,7 @@ import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
 import { getOpaque } from './commands/objects.ts';
 import { fillYubiHsm } from './fill.ts';
-import { certificateMarks, listedCertificates } from './objects/certificates.ts';
+import { certificateMarker, forgetCertificates, listedCertificates } from './objects/certificates.ts';
 import { forgetKeks, holdsKeks } from './objects/data-keys.ts';
 import { repeatedKeys } from './objects/duplicates.ts';
 import {
@@ -96,12 +96,13 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     this.keepSalt(query.fingerprint?.salt);
     // Objects that are not keys are included as secret keys of type `other`, because a backup has to contain them too.
     const listed = await hsm.list();
+    const marksOf = certificateMarker(hsm);
     for (let start = 0; start < listed.length; start += BATCH) {
       const records: KeyRecord[] = [];
       for (const { type, id } of listed.slice(start, start + BATCH)) {
         const info = await hsm.info({ type, id });
         if (info !== null && classes.includes(kindOf(info).class)) {
-          records.push(await this.#record({ info, isHalf: false }, query));
+          records.push({ ...(await this.#record({ info, isHalf: false }, query)), ...(await marksOf(info)) });
         }
       }
       if (records.length > 0) yield records;
@@ -114,13 +115,12 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     const kcv = query.kcv === false ? null : await checkValue(hsm, object);
     const keyFingerprint =
       fingerprint === undefined ? null : await fingerprintKey(hsm, object, fingerprint.salt, fingerprint.methods);
-    const record = recordOf(hsm.serial, object, { kcv, fingerprint: keyFingerprint });
-    return { ...record, ...(await certificateMarks(hsm, object.info)) };
+    return recordOf(hsm.serial, object, { kcv, fingerprint: keyFingerprint });
   }
 
   /**
    * The inventory has every object that shares a domain with the login, and only public wrap keys are no secrets. The
-   * certificates of keys are listed here too.
+   * certificates are listed here too.
    */
   async otherObjects(): Promise<readonly OtherObject[]> {
     const hsm = this.#hsm;
@@ -213,6 +213,7 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
 
   async dropCaches(): Promise<void> {
     forgetKeks(this.#hsm);
+    forgetCertificates(this.#hsm);
     this.#hsm.salt = null;
     this.#hsm.lastLogEntry = null;
   }

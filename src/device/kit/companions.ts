@@ -4,7 +4,7 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import type { Certificates } from '../../formats/certificates/certificates.ts';
+import { type Certificates, nameIn, ownCertificates } from '../../formats/certificates/certificates.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { WITHOUT_CERTIFICATES } from '../certificate-room.ts';
@@ -17,7 +17,9 @@ export const certificatesInWords = ({ length }: readonly unknown[]): string =>
 
 export const certificateOutputs = (data: Certificates): Outputs => ({
   data,
-  pem: data.certificates.map(({ der }) => new X509Certificate(der).toString()).join(''),
+  pem: ownCertificates(data)
+    .map(({ der }) => new X509Certificate(der).toString())
+    .join(''),
 });
 
 /** For the preview of export-certificates. Later steps are previewed with the certificates. */
@@ -26,7 +28,14 @@ export function certificateFindings(data: Certificates): readonly Finding[] {
   // A condition of a later step may ask whether there is a certificate.
   if (certificates.length === 0) return [{ ...note(''), outputs: { pem: '' } }];
   const also = issuers.length === 0 ? '' : `, and ${certificatesInWords(issuers)} of its issuers`;
-  return [{ ...note(`has ${certificatesInWords(certificates)}${also}`), outputs: certificateOutputs(data) }];
+  const own = ownCertificates(data);
+  const strays = certificates.filter(({ isStray }) => isStray);
+  return [
+    { ...note(own.length === 0 ? '' : `has ${certificatesInWords(own)}${also}`), outputs: certificateOutputs(data) },
+    ...strays.map((stray) =>
+      note(`the certificate of ${nameIn(stray)} has its id, but another public key, so it goes only with a copy`),
+    ),
+  ];
 }
 
 export interface CertificateSource<Connection> {

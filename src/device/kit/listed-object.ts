@@ -8,7 +8,7 @@ import { isPublicObject, type OtherObject } from '../adapter.ts';
 
 /** `content` is null if the device does not show it. Without a salt, a possible secret gets no digest. */
 export function listedObject(
-  object: Pick<OtherObject, 'kind' | 'id' | 'label' | 'owners'>,
+  object: Pick<OtherObject, 'kind' | 'id' | 'label' | 'owners' | 'bonds' | 'certifiedKeys'>,
   content: Uint8Array | null,
   salt: Uint8Array | null,
 ): OtherObject {

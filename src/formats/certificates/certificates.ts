@@ -10,6 +10,10 @@ export interface Certificate {
   readonly id?: string;
   /** The attributes of its object, if it comes from a PKCS#11 device. */
   readonly traits?: Traits;
+  /** The rights of its object, if it comes from a device with such rights. Only that adapter reads them. */
+  readonly rights?: string;
+  /** True if it has the id of the key, but the public key of no key. It moves with the key, and says nothing about it. */
+  readonly isStray?: true;
 }
 
 export interface Certificates {
@@ -28,10 +32,14 @@ export function nameIn({ der }: Pick<Certificate, 'der'>): string {
   return subject?.split('\n').toReversed().join(', ') || subjectAltName || 'nobody';
 }
 
+/** Returns the certificates that certify the key itself. */
+export const ownCertificates = ({ certificates }: Certificates): readonly Certificate[] =>
+  certificates.filter(({ isStray }) => !isStray);
+
 /**
  * Returns the certificate that is valid from the latest date. A key keeps its old certificates when it gets a new one.
  */
-export const newest = ({ certificates }: Certificates): Certificate | undefined =>
-  certificates.toSorted((one, other) => startOf(other) - startOf(one))[0];
+export const newest = (all: Certificates): Certificate | undefined =>
+  ownCertificates(all).toSorted((one, other) => startOf(other) - startOf(one))[0];
 
 const startOf = ({ der }: Certificate): number => Date.parse(new X509Certificate(der).validFrom);

@@ -22,7 +22,12 @@ export async function certificates(key: KeyAtRisk): Promise<Answer> {
 
   const old = await own.certificatesOf(question.record.locator);
   if (substitute.kind === 'successor')
-    return await newCertificates(key, substitute.on, substitute.locator, old.length > 0);
+    return await newCertificates(
+      key,
+      substitute.on,
+      substitute.locator,
+      await own.isCertified(question.record.locator),
+    );
   if (old.length === 0) return notConcerned('no-certificate');
   const copy = { on: substitute.on, locator: substitute.locator };
   const answer = await sameCertificates(key, copy, old);

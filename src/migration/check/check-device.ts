@@ -17,6 +17,7 @@ import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { Gate } from '../../gate/gate.ts';
 import { GroundsCounter } from '../../gate/grounds.ts';
 import { type Answers, statementBehind, type Verdict } from '../../gate/verdict.ts';
+import { fullName, ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
@@ -31,7 +32,6 @@ import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
 import { hasRemovedStatement } from '../../ledger/out-of-service.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
-import { addTo } from '../../lists-by-key.ts';
 import { compareLocators } from '../../plan/selection/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
@@ -97,9 +97,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
   const listed = await listOf(old);
   const all = listed ?? [];
-  const certificates = new Map<string, string[]>();
-  for (const { owners, digest } of all) for (const owner of owners) addTo(certificates, owner, digest ?? '');
-  const anchors = new Set(all.flatMap(({ role, owners }) => (role?.isAuthority || role?.isSelfSigned ? owners : [])));
+  const certificates = new ObjectsOfKeys(all);
   const destroyed = ledger.destroyedPairs(serial);
   const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
   if (options.explain !== undefined) {
@@ -108,10 +106,11 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   }
   const objects: CheckedObject[] = [];
   const judge = async (record: KeyRecord): Promise<CheckedObject> => {
-    const own = (record.class === 'private' && certificates.get(record.id)) || [];
-    const result = await check.judgeKey(record, own);
-    const object = { key: viewOf(record), isCertified: own.length > 0, result };
-    const isTrustAnchor = own.length > 0 && anchors.has(record.id);
+    const digests = certificates.takenBy(record.locator).map(({ digest }) => digest ?? '');
+    const result = await check.judgeKey(record, digests);
+    const chains = certificates.chainsOf(record.locator);
+    const object = { key: viewOf(record), isCertified: chains.length > 0, result };
+    const isTrustAnchor = chains.some(({ role }) => role?.isAuthority || role?.isSelfSigned);
     return check.keepIfNamed(record, isTrustAnchor ? { ...object, isTrustAnchor } : object);
   };
   const total = keys.length;
@@ -125,6 +124,10 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
       if (object.digest !== null) elsewhere.set(contentOf(object), other);
   // The issuers of a moved key stand alone once that key is destroyed.
   const hasIssuers = lone.some((object) => object.kind === 'certificate' && !elsewhere.has(contentOf(object)));
+  for (const escrow of hasIssuers ? (options.escrows ?? []) : [])
+    for (const object of (await listOf(escrow)) ?? [])
+      if (object.kind === 'certificate' && object.owners.length > 0 && !elsewhere.has(contentOf(object)))
+        elsewhere.set(contentOf(object), escrow);
   const job = hasIssuers ? await import('../../gate/certificate-folder.ts') : undefined;
   const fileOf = await job?.keptCertificates(ledger.choicesOf(serial));
   const judgeObject = (object: OtherObject) =>
@@ -260,6 +263,8 @@ class Check {
   named: ReadonlySet<object> = new Set();
   readonly explained = new Map<CheckedObject, Answers | undefined>();
   readonly #answers = new Map<object, Answers>();
+  /** The records of the certificates that the device lists among its keys, by their id and label. */
+  readonly #certificates = new Map<string, KeyRecord>();
   readonly #options: CheckOptions;
   readonly #salt: string;
   readonly #clock: CallClock;
@@ -297,11 +302,10 @@ class Check {
     const keys: KeyRecord[] = [];
     const isNeeded = ({ isLogin, isCertificate, locator }: KeyRecord): boolean =>
       !isLogin && !isCertificate && (ledger.isCounted(locator) || ledger.folders.opensBackup(locator));
-    for await (const batch of old.device.inventory({ classes: ['secret', 'private'], fingerprint }))
-      onProgress(
-        keys.push(...batch.filter((key) => isNeeded(key) && !ledger.isOfDestroyedPair(key)).map(listedRecord)),
-        null,
-      );
+    for await (const batch of old.device.inventory({ classes: ['secret', 'private'], fingerprint })) {
+      for (const record of batch) if (record.isCertificate) this.#certificates.set(fullName(record.locator), record);
+      onProgress(keys.push(...batch.filter(isNeeded).map(listedRecord)), null);
+    }
     keys.sort((a, b) => compareLocators(a.locator, b.locator));
     return keys.filter(({ locator }, at) => {
       const before = keys[at - 1];
@@ -345,7 +349,7 @@ class Check {
   }
 
   async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {
-    const { owners: _owners, parts: _parts, problem, ...object } = listed;
+    const { owners: _owners, parts: _parts, certifiedKeys: _certifiedKeys, problem, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
       if (object.unlisted !== undefined)
@@ -359,10 +363,16 @@ class Check {
       if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
       return { finding: 'same', reason: `the same content is on ${holder.settings.name}` };
     })();
-    const earlier = ledger.objects.get(objectName(old.description.serial, object))?.decision;
+    // Decisions about a certificate in the inventory are stored as decisions about a key.
+    const record = object.kind === 'certificate' ? this.#certificates.get(fullName(object)) : undefined;
+    const asKey = record && { holder: old, record, recordSalt: this.#salt, certificates: [], isSwitchedOff: false };
+    const earlier =
+      ledger.objects.get(objectName(old.description.serial, object))?.decision ??
+      (record && ledger.find(record)?.decision);
     // With its salt, the digest of a data object would let people guess a short secret.
     const other = isPublicObject(object) ? object : { ...object, digest: null };
-    const contents = () => contentsOfObject(listed, this.#decisions.salt);
+    const { salt } = this.#decisions;
+    const contents = () => (asKey === undefined ? contentsOfObject(listed, salt) : [contentOfKey(asKey, salt)]);
     return this.keepIfNamed(listed, { other, result: await this.#decided(result, { object, earlier, contents }) });
   }
 

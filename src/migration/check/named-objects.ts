@@ -1,6 +1,8 @@
 /** Finds the objects of the old device that `check --explain` names. */
+
 import type { OtherObject } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
 import { type KeyRecord, labelText } from '../../keys/key-record.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
@@ -24,9 +26,9 @@ export function namedObjects(name: string, { device, keys, all, lone }: Contents
   const forms = formsOfName(name);
   const fits = (own: readonly string[]): boolean => own.some((form) => forms.includes(form));
   const isNamed = (object: OtherObject): boolean => object.name === name || fits(formsOfKey(object));
-  const owners = new Set(all.filter(isNamed).flatMap((object) => object.owners));
+  const certificates = new ObjectsOfKeys(all.filter(isNamed));
   const isNamedKey = (key: KeyRecord): boolean => {
-    if (key.class === 'private' && owners.has(key.id)) return true;
+    if (certificates.takenBy(key.locator).length > 0) return true;
     return key.versionOf === name || fits(formsOfKey(key.locator)) || fits(formsOfOldest(namedKey(key)));
   };
   const named = new Set([...keys.filter(isNamedKey), ...lone.filter(isNamed)]);

@@ -4,7 +4,7 @@
  */
 
 import { randomUUID, X509Certificate } from 'node:crypto';
-import { type KeyRecord, keyKind, shownLabel, usesIn } from '../../keys/key-record.ts';
+import { type KeyRecord, keyKind, locatorName, shownLabel, usesIn } from '../../keys/key-record.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { packageVersion } from '../../session/package-files.ts';
@@ -39,12 +39,12 @@ export function* surveyCyclonedx({ source, keys, certificates }: DeviceSurvey): 
   const algorithms = new Map(listed.map(({ algorithm }) => [algorithm['bom-ref'], algorithm]));
   const privateKeys = groupBy(
     listed.filter(({ record }) => record.class === 'private'),
-    ({ record }) => record.id,
+    ({ record }) => locatorName(record.locator),
   );
   const certified = [...certificates]
-    .flatMap(([id, pems]) => {
-      // The survey knows certificates by the id of their key, which says nothing if several keys have this id.
-      const owners = privateKeys.get(id) ?? [];
+    .flatMap(([name, pems]) => {
+      // The survey knows certificates by the name of their key, which says nothing if several keys have this name.
+      const owners = privateKeys.get(name) ?? [];
       return pems.map((pem) => ({ pem, dependsOn: owners.length === 1 ? owners.map(({ ref }) => ref) : [] }));
     })
     .map((certificate, index) => ({ ...certificate, ref: `certificate/${index + 1}` }));

@@ -19,7 +19,6 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Gate } from '../../gate/gate.ts';
 import { HMAC_TYPE, hasHmacType } from '../../keys/allowed-losses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -33,6 +32,7 @@ import type { PlanItem } from '../../plan-model/model.ts';
 import { resolveInputs } from '../../playbook/inputs.ts';
 import { routesBetween, type ShippedName } from '../../playbook/shipped.ts';
 import { STAGES } from '../../playbook/stages.ts';
+import { onCode } from '../../proof/material.ts';
 import type { Caller, SessionOptions } from '../../session/caller.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../session/devices/open-devices.ts';
 import { packagedPlaybook, packageVersion } from '../../session/package-files.ts';
@@ -268,11 +268,9 @@ async function successorsOn(
   if (!is(source, 'key-store') || !is(target, 'key-generator')) return successors;
   const devices = new Map([source, target].map((bound) => [bound.role, bound]));
   const gate = new Gate({ ledger, devices, salt: randomBytes(16).toString('hex'), now: Date.now });
-  let listed: Promise<readonly OtherObject[] | null> | undefined;
-  const objects = () => (listed ??= target.device.otherObjects?.(null));
   const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: ShippedName): Promise<Successor> => {
     const key = await recordedSuccessor(ledger, old, target);
-    if (key !== null) return await certification(target, key, (certificates.get(old.id) ?? []).length > 0, objects);
+    if (key !== null) return await certification(target, key, certificates.has(locatorName(old.locator)));
     if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))
       return (await gate.findCopy(source.role, old)) === null ? { state: 'taken', by } : { state: 'copied' };
     const refusal = findings.find(({ level }) => level === 'block');
@@ -312,21 +310,10 @@ function unreadable(error: unknown): Successor {
 }
 
 /** `isCertified`: the old key has a certificate, so its successor `key` needs one too. */
-async function certification(
-  { device }: BoundDevice,
-  key: KeyRef,
-  isCertified: boolean,
-  objects: () => Promise<readonly OtherObject[] | null> | undefined,
-): Promise<Successor> {
+async function certification({ device }: BoundDevice, key: KeyRef, isCertified: boolean): Promise<Successor> {
   if (!isCertified || key.locator.class !== 'private') return { state: 'there' };
   const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
   if (outputs.pem !== '') return { state: 'there' };
-  // On some devices, an exportable key does not take its certificate along, which is then an object of its own.
-  if ((await device.read(key, { kcv: false })).exportable) {
-    const certified = spkiSha256(await device.publicKey(key));
-    const isOwn = ({ id, publicKey }: OtherObject): boolean => id === key.locator.id && publicKey === certified;
-    if ((await objects())?.some(isOwn)) return { state: 'there' };
-  }
   const [storing = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
   return storing.some(({ level }) => level === 'block')
     ? { state: 'certified-elsewhere' }
@@ -338,8 +325,8 @@ const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string
 const CERTIFICATES = 'export-certificates';
 
 /**
- * Maps the ids of private keys to their certificates (PEM). The map is empty if the device does not support
- * certificates.
+ * Maps the `locatorName` of each certified key to its certificates (PEM). The map is empty if the device does not
+ * support certificates.
  */
 async function certificatesOf(
   source: BoundDevice,
@@ -348,15 +335,19 @@ async function certificatesOf(
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   if (actions[CERTIFICATES] === undefined) return new Map();
   const locators = new Map<string, Locator>();
-  for (const { id, locator, isUnclear } of keys)
-    if (locator.class === 'private' && !isUnclear && !locators.has(id)) locators.set(id, locator);
-  const read = async ([id, locator]: [string, Locator]): Promise<[string, readonly string[]]> => {
+  for (const { locator, isUnclear } of keys)
+    if (locator.class === 'private' && !isUnclear) locators.set(locatorName(locator), locator);
+  const read = async ([name, locator]: [string, Locator]): Promise<[string, readonly string[]]> => {
     const key = { kind: 'key', device: source.settings.name, locator };
-    const { outputs } = await source.device.perform({ action: CERTIFICATES, args: { key } });
-    const certificates = String(outputs.pem).split(/(?<=-----END CERTIFICATE-----\n)/);
-    return [id, certificates.filter(Boolean)];
+    // The plan reports the keys that share their whole name.
+    const result = await source.device
+      .perform({ action: CERTIFICATES, args: { key } })
+      .catch(onCode('key-ambiguous', null));
+    const certificates = String(result?.outputs.pem ?? '').split(/(?<=-----END CERTIFICATE-----\n)/);
+    return [name, certificates.filter(Boolean)];
   };
-  return new Map(await inParallel(locators, keysAtOnce([source]), read));
+  const all = await inParallel(locators, keysAtOnce([source]), read);
+  return new Map(all.filter(([, certificates]) => certificates.length > 0));
 }
 
 /** Returns the keys that `retire` could destroy, but not switch off. */

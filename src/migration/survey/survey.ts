@@ -75,7 +75,7 @@ export interface Destination {
 export interface SurveyRequest {
   readonly keys: readonly KeyRecord[];
   readonly destinations: readonly Destination[];
-  /** Maps the id of a private key to its certificates (PEM). */
+  /** Maps the `locatorName` of a private key to its certificates (PEM). */
   readonly certificates: ReadonlyMap<string, readonly string[]>;
   /** The results of earlier runs. Default: nothing. */
   readonly ledger?: Ledger;
@@ -106,7 +106,7 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
   const { keys, certificates, now } = request;
   const pairs = new Set(keys.filter((key) => key.class === 'private').map(({ id }) => id));
   return keys.map((record) => {
-    const own = record.class === 'private' ? (certificates.get(record.id) ?? []) : [];
+    const own = record.class === 'private' ? (certificates.get(locatorName(record.locator)) ?? []) : [];
     const concerns = [
       ...keyConcerns(record),
       ...quantumConcern(record),
@@ -208,6 +208,8 @@ const OPEN_DATA = 'data may still need the old key: reencrypt-data and commit-da
  */
 function knownFromRuns(record: KeyRecord, { destinations, ledger }: SurveyRequest): Choice | undefined {
   if (record.isLogin) return { route: 'nothing', reason: 'logs in to this device, so no other device needs it' };
+  if (record.isLoneCertificate)
+    return { route: 'nothing', reason: 'is a certificate without a key, and counts among the other objects' };
   if (record.isCertificate) return { route: 'nothing', reason: 'is the certificate of a key, and counts with it' };
   if (ledger?.folders.opensBackup(record.locator))
     return { route: 'decide', reason: 'opens a backup, which nobody can restore without this device' };

@@ -5,7 +5,7 @@
  */
 
 import { arrivalOf } from '../../device/action-spec.ts';
-import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../../device/certificate-room.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, renamed, shownName } from '../../keys/key-record.ts';
@@ -121,9 +121,10 @@ export function takePlaces(all: readonly Places[], scope: Scope, moves: number):
 /** An id or name that a key will get on the target device, or a file that a step writes for it. */
 export interface ArrivalName {
   /**
-   * id: the object id of the new key. name: a name that the device can have only once, such as an alias. file: a path.
+   * id: the object id of a copy. successor-id: that of a successor.
+   * name: a name that the device can have only once, such as an alias. file: a path.
    */
-  readonly kind: 'id' | 'name' | 'file';
+  readonly kind: 'id' | 'successor-id' | 'name' | 'file';
   readonly value: string;
   /** Empty for names that a step without a device gives. Messages about files do not use it. */
   readonly device: string;
@@ -164,6 +165,10 @@ export function arrivalNames(
     if (step.spec.role?.kind === 'replace') {
       const text = `${step.target}/${record.class}/${record.id}/${record.locator.label}`;
       names.push({ kind: 'name', value: shownName(record), device, isUnique: true, text });
+      // A YubiHSM has each id once for each type of object, and only its preview knows that type.
+      const place = scope.steps[step.id]?.objectPlace ?? placeOfSuccessor(record, bound);
+      if (place !== null)
+        ids.push({ kind: 'successor-id', value: record.id, device, isUnique: true, text: `${step.target}/${place}` });
     }
     for (const name of step.spec.unique ?? []) {
       const value = isFile(step, name) ? undefined : uniqueValue(step, name, scope);
@@ -172,6 +177,16 @@ export function arrivalNames(
     }
   }
   return [...ids, ...names];
+}
+
+/** Returns a text that is equal for keys which cannot share an id on a PKCS#11 device, or null if the id may be shared. */
+export function placeOfSuccessor(
+  { class: keyClass, id }: Pick<KeyRecord, 'class' | 'id'>,
+  { settings, description }: Pick<BoundDevice, 'settings' | 'description'>,
+): string | null {
+  // Applications find the public key and the certificate of a new pair by its id.
+  const needsOwnId = isKind(settings, 'pkcs11') && (description.capabilities.uniqueIds || keyClass === 'private');
+  return needsOwnId && id !== '' ? `${keyClass}/${id}` : null;
 }
 
 const isFile = ({ spec }: Step, argument: string): boolean => {
@@ -202,6 +217,8 @@ export function clashText({ kind, value, device, isUnique }: ArrivalName, earlie
   if (kind === 'file')
     return `its file would have the same name as that of ${earlier}, which comes first; give one of them another label, or add the id to the names (in playbooks of keyferry: -i with_id=true)`;
   const place = device === '' ? '' : ` on ${device}`;
+  if (kind === 'successor-id')
+    return `its successor would get the id ${value}${place} ${other}; give it another id with the column new-id in a list of keys`;
   if (kind === 'name') return `would get the name ${value}${place} ${other}; give one of them another label`;
   return isUnique
     ? `would arrive on ${device} under id ${value} ${other}, and ids there are unique; give one of them another id`

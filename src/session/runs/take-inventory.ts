@@ -1,6 +1,8 @@
 /** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
+
 import { type BoundDevice, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { viewOf } from '../../ledger/entry.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { type RecordLine, writeRecord } from '../../ledger/records.ts';
@@ -21,12 +23,12 @@ export async function takeInventory(
   inventory.keys = null;
   if (source === undefined || keys === undefined) return;
   const objects = await otherObjectsOf(source);
-  const certified = new Set(objects?.flatMap(({ owners }) => owners));
+  const certificates = new ObjectsOfKeys(objects ?? []);
   const lone = (objects ?? []).filter(({ owners }) => owners.length === 0);
   function* lines(): Iterable<RecordLine> {
     for (const record of keys ?? []) {
       const key = { ...viewOf(record), locator: { ...record.locator, fingerprint: null } };
-      yield { key, isCertified: record.class === 'private' && certified.has(record.id) };
+      yield { key, isCertified: certificates.chainsOf(record.locator).length > 0 };
     }
     for (const { owners: _owners, ...other } of lone) yield { other };
   }

@@ -1,6 +1,6 @@
 /** The contents of one token: its PINs with their failure counters, and its objects. */
 import { createHash, randomBytes } from 'node:crypto';
-import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { CKA, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { StateFile, type StateValue } from '../state-file.ts';
 import { refuse } from './direct-cryptoki.ts';
@@ -114,7 +114,9 @@ export class Partition {
       const used = limit.classes.reduce((sum, each) => sum + (this.#counts.get(each) ?? 0), 0);
       if (used + more > limit.count) refuse(limit.refusal ?? CKR.DEVICE_MEMORY);
     }
-    if (!this.#personality.uniqueIds) return;
+    // https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-certificate-storage-attributes.html: the ids of
+    // certificates need not be unique.
+    if (!this.#personality.uniqueIds || cls === CKO.CERTIFICATE) return;
     const key = idKey(cls, id);
     if (key !== null && (this.#ids.get(key) ?? 0) > 0) refuse(this.#personality.refusals.duplicateId);
   }

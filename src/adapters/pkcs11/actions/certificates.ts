@@ -20,7 +20,6 @@ import { object, required } from '../../../schema/shape.ts';
 import {
   allCertificates,
   arrivingCertificate,
-  certificatesUnderOtherIds,
   certificatesWithId,
   createCertificate,
   deleteStoredCertificates,
@@ -29,17 +28,16 @@ import {
   isOnToken,
   issuersOnToken,
 } from '../objects/certificates.ts';
+import { certificatesOf } from '../objects/key-certificates.ts';
 import { locate } from '../objects/locate.ts';
 import { trustFindings } from '../objects/nss-trust.ts';
 import { otherObjects } from '../objects/other-objects.ts';
-import { findSpki } from '../objects/public-half.ts';
 import { certificateRefusal, roomFindings } from '../probes/certificate-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
 
-const read = (token: Token, key: KeyRef, isFresh = false): Promise<Certificates> =>
+const read = (token: Token, key: KeyRef): Promise<Certificates> =>
   token.guard('reading', `read the certificates of the ${inWords(key.locator)}`, async () => {
-    const sameId = await certificatesWithId(token, key.locator.id, isFresh);
-    const certificates = [...sameId, ...(await underOtherIds(token, key, isFresh))];
+    const certificates = await takenAlong(token, key);
     const issuers = new Map<string, Certificate>();
     for (const certificate of certificates)
       for (const issuer of await issuersOnToken(token, certificate)) issuers.set(digestOf(issuer), issuer);
@@ -47,15 +45,14 @@ const read = (token: Token, key: KeyRef, isFresh = false): Promise<Certificates>
     return { kind: 'certificates', certificates, ...(issuers.size === 0 ? {} : { issuers: [...issuers.values()] }) };
   });
 
-/** Some programs give a certificate another id than its key. Then its public key shows where it belongs. */
-async function underOtherIds(token: Token, key: KeyRef, isFresh: boolean): Promise<readonly Certificate[]> {
-  if (key.locator.class !== 'private' || (await allCertificates(token, !isFresh)).size === 0) return [];
-  const half = await findSpki(token, await token.recentFacts(await locate(token, key), 'private'));
-  return 'spki' in half ? await certificatesUnderOtherIds(token, half.spki, key.locator.id) : [];
+async function takenAlong(token: Token, key: KeyRef): Promise<readonly Certificate[]> {
+  if (key.locator.class !== 'private') return await certificatesWithId(token, key.locator.id);
+  if ((await allCertificates(token, true)).size === 0) return [];
+  return await certificatesOf(token, await token.recentFacts(await locate(token, key), 'private'));
 }
 
 export const exportCertificates = pkcs11Action({
-  spec: { ...EXPORT_CERTIFICATES, summary: 'Read the certificates that have the id of a key' },
+  spec: { ...EXPORT_CERTIFICATES, summary: 'Read the certificates of a key and of their issuers' },
   async preview(token, { key }) {
     if (key === undefined) return [];
     const data = await read(token, key);

@@ -1,6 +1,5 @@
 /**
- * Reads and creates X.509 certificates on a token. A certificate belongs to the key pair that has the same CKA_ID or
- * the same public key. The certificates of its issuers have ids of their own.
+ * Reads and creates X.509 certificates on a token. key-certificates.ts says to which keys they belong.
  */
 
 import { createHash, X509Certificate } from 'node:crypto';
@@ -8,6 +7,8 @@ import type { StoredCertificate } from '../../../device/abilities.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';
+import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
+import { publicKeyName } from '../../../keys/certificate-owners.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
 import { addTo } from '../../../lists-by-key.ts';
@@ -23,7 +24,7 @@ import { FailedSearch, findObjectsOf } from './class-search.ts';
 import { createObject } from './template.ts';
 import { traitsIn, traitTypes } from './traits.ts';
 
-type Stored = Required<Certificate>;
+type Stored = Required<Pick<Certificate, 'der' | 'label' | 'id' | 'traits'>>;
 
 /** How long a list of the certificates is used before the token is searched again. */
 const MAX_AGE_MS = 30_000;
@@ -85,15 +86,11 @@ export async function repeatedCertificates(token: Token): Promise<readonly Store
   return repeated;
 }
 
-/** Returns the certificates of this public key (SPKI, DER) whose id is not `id`, the id of the key. */
-export async function certificatesUnderOtherIds(
-  token: Token,
-  spki: Uint8Array,
-  id: string,
-): Promise<readonly Certificate[]> {
+/** Returns the certificates of this public key (SPKI, DER), each with its id. */
+export async function certificatesWithPublicKey(token: Token, spki: Uint8Array): Promise<readonly Certificate[]> {
   const list = listOn(token);
   await list.all(MAX_AGE_MS);
-  return list.withPublicKey(spki).filter((certificate) => certificate.id !== id || id === '');
+  return list.withPublicKey(spki);
 }
 
 /** True if the token has this certificate under any id. */
@@ -107,23 +104,7 @@ export async function isOnToken(token: Token, { der }: Certificate): Promise<boo
 export async function issuersOnToken(token: Token, { der }: Certificate): Promise<readonly Certificate[]> {
   const list = listOn(token);
   await list.all(MAX_AGE_MS);
-  const chain: Certificate[] = [];
-  for (let child = der; ; ) {
-    const issuer = list.withSubject(certificateFields(child).issuer).find((each) => hasSigned(each.der, child));
-    // A root is its own issuer.
-    if (issuer === undefined || issuer.der === child || chain.includes(issuer)) return chain;
-    chain.push(issuer);
-    child = issuer.der;
-  }
-}
-
-function hasSigned(issuer: Uint8Array, der: Uint8Array): boolean {
-  try {
-    return new X509Certificate(der).verify(new X509Certificate(issuer).publicKey);
-  } catch {
-    // Node.js does not know the type of this key. The names match, so the certificate is kept rather than lost.
-    return true;
-  }
+  return storedIssuers(der, (name) => list.withSubject(name));
 }
 
 /**
@@ -181,7 +162,7 @@ class CertificateList {
 
   /** `all` must have been called before. */
   withPublicKey(spki: Uint8Array): readonly Stored[] {
-    return this.#byPublicKey.get(hexOf(spki)) ?? [];
+    return this.#byPublicKey.get(publicKeyName(spki)) ?? [];
   }
 
   /** `name` is DER. `all` must have been called before. */
@@ -228,7 +209,7 @@ class CertificateList {
     const { publicKey, subject } = certificateFields(certificate.der);
     const { id, ...rest } = certificate;
     addTo(this.#byId, id, rest);
-    addTo(this.#byPublicKey, hexOf(publicKey), certificate);
+    addTo(this.#byPublicKey, publicKeyName(publicKey), certificate);
     addTo(this.#bySubject, hexOf(subject), certificate);
   }
 

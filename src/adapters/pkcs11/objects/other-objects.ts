@@ -7,17 +7,21 @@ import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
 import { allOf, inParallel } from '../../../device/in-parallel.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
+import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import { certificateRole } from '../../../formats/certificates/certificate-role.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
+import { bondsOf, type CertificateBond, ownedThrough } from '../../../keys/certificate-owners.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
+import { addTo } from '../../../lists-by-key.ts';
 import { hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
-import { allCertificates, digestOf, isListedCertificate, issuersOnToken, spkiOfCertificate } from './certificates.ts';
+import { allCertificates, digestOf, isListedCertificate, issuersOnToken } from './certificates.ts';
 import { CLASS_WORDS, FailedSearch, listObjectsOf, type SearchedClass } from './class-search.ts';
+import { ownersUnder } from './key-certificates.ts';
 import { trustObjects } from './nss-trust.ts';
 import { type ObjectName, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
@@ -99,7 +103,7 @@ export async function otherObjects(
     if (object.class === 'public') publicKeys.push({ ...object, handle });
   }
   const [stored, data] = await Promise.all([
-    listOr(onFailure, certificates(token, pairIds)),
+    listOr(onFailure, certificates(token)),
     listOr(onFailure, dataObjects(token, salt)),
   ]);
   const found = [...stored];
@@ -116,24 +120,33 @@ const nameOf = ({ label, id }: Pick<ObjectName, 'label' | 'id'>): string =>
   label === '' ? `id ${id === '' ? 'unknown' : id}` : `"${labelText(label) ?? label}"`;
 
 /** The certificate of an issuer belongs to every key whose certificate it has signed. */
-async function certificates(token: Token, pairIds: ReadonlySet<string>): Promise<OtherObject[]> {
-  const owners = new Map<string, Set<string>>();
-  const found: (Omit<OtherObject, 'owners'> & { readonly digest: string })[] = [];
-  for (const [id, stored] of await allCertificates(token, true)) {
-    for (const certificate of stored) {
-      const { der, label } = certificate;
-      const spki = spkiOfCertificate(der);
-      const owner = pairIds.has(id) ? id : spki === null ? undefined : (await privateKeyOf(token, spki))?.id;
-      if (owner !== undefined)
-        for (const each of [certificate, ...(await issuersOnToken(token, certificate))])
-          owners.set(digestOf(each), (owners.get(digestOf(each)) ?? new Set<string>()).add(owner));
-      const name = label === '' ? nameIn({ der }) : `${nameOf({ label, id: '' })} (${nameIn({ der })})`;
-      const publicKey = spki === null ? {} : { publicKey: spkiSha256(spki) };
-      const role = certificateRole(der);
-      found.push({ kind: 'certificate', id, label, name, digest: digestOf(certificate), role, ...publicKey });
+async function certificates(token: Token): Promise<OtherObject[]> {
+  const bonds = new Map<string, CertificateBond[]>();
+  const all = [...(await allCertificates(token, true))];
+  await inParallel(all, token.parallel, async ([id, stored]) => {
+    for (const owned of await ownersUnder(token, id, stored)) {
+      const { certificate, keys } = owned;
+      for (const bond of bondsOf(owned)) addTo(bonds, digestOf(certificate), bond);
+      for (const issuer of keys.length === 0 ? [] : await issuersOnToken(token, certificate))
+        for (const bond of bondsOf(owned, true)) addTo(bonds, digestOf(issuer), bond);
     }
-  }
-  return found.map((object) => ({ ...object, owners: [...(owners.get(object.digest) ?? [])] }));
+  });
+  return all.flatMap(([id, stored]) =>
+    stored.map(({ der, label }): OtherObject => {
+      const [digest, spki] = [digestOf({ der }), certificateFields(der).publicKey];
+      return {
+        kind: 'certificate',
+        id,
+        label,
+        name: label === '' ? nameIn({ der }) : `${nameOf({ label, id: '' })} (${nameIn({ der })})`,
+        digest,
+        role: certificateRole(der),
+        publicKey: spkiSha256(spki),
+        ...ownedThrough(bonds.get(digest)),
+        ...(!bonds.has(digest) && { certifiedKeys: [hexOf(spki)] }),
+      };
+    }),
+  );
 }
 
 async function dataObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {

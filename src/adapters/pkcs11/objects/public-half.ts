@@ -102,7 +102,7 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
 }
 
 /** Returns null if the key cannot make ECDSA signatures, or if the device wants the PIN again for each of them. */
-async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve): Promise<Uint8Array | null> {
+export async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve): Promise<Uint8Array | null> {
   if (key.type !== 'ec' || key.attributes.sign !== true) return null;
   try {
     const [asksForPin] = await token.read(key.handle, [CKA.ALWAYS_AUTHENTICATE]);

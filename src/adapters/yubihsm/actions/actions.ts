@@ -21,6 +21,7 @@ import { findObjects } from './find-objects.ts';
 import { generateKey } from './generate-key.ts';
 import { generateEcKeyPair, generateRsaKeyPair } from './generate-pair.ts';
 import { getRandom } from './get-random.ts';
+import { importCertificates } from './import-certificates.ts';
 import { importKey, putSymmetricKey } from './import-key.ts';
 import { importRsaWrapped, importWrapped } from './import-wrapped.ts';
 import { getOpaque, putOpaque } from './opaque.ts';
@@ -74,7 +75,8 @@ export const YUBIHSM_ACTIONS = tableOf<YubiHsm>([
   writePublicKey,
   storeCertificate,
   ...sourceCompanions<YubiHsm>({ read: ownedCertificates }),
-  ...targetCompanions<YubiHsm>(),
+  ...targetCompanions<YubiHsm>().filter(({ spec }) => spec.name !== importCertificates.spec.name),
+  importCertificates,
 ]);
 
 export const YUBIHSM_ACTION_SPECS = specsOf(YUBIHSM_ACTIONS);

@@ -1,96 +1,198 @@
 /**
- * The certificate of an asymmetric key is an opaque X.509 object with the id of the key, where Yubico's PKCS#11 module
- * shows it under the same CKA_ID. The device does not connect the two, so the public keys are compared here.
+ * The certificates of a YubiHSM are opaque X.509 objects. The device connects them with no key, and may have chosen
+ * their ids itself. So this file reads the public keys, and src/keys/certificate-owners.ts decides.
  */
+
 import { X509Certificate } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate, Certificates } from '../../../formats/certificates/certificates.ts';
+import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
+import {
+  bondsOf,
+  type CertificateBond,
+  type Ownership,
+  ownedThrough,
+  ownersAmong,
+  type PossibleOwner,
+} from '../../../keys/certificate-owners.ts';
 import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
-import { getOpaque, unpackedCertificate } from '../commands/objects.ts';
+import { addTo, groupBy } from '../../../lists-by-key.ts';
+import { getOpaque, type ObjectFilter, unpackedCertificate } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
-import { idHex, objectName } from '../wire/object-names.ts';
+import { idHex } from '../wire/object-names.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 import { isNamed, type YubiHsm } from '../yubihsm.ts';
 import { spkiOf } from './fingerprints.ts';
-import { type HsmObject, labelHexOf, objectInWords, whyNotExportable } from './key-model.ts';
+import { type HsmObject, kindOf, labelHexOf, objectInWords, whyNotExportable } from './key-model.ts';
 import { locate } from './locate.ts';
 import { sessionLacks } from './request-checks.ts';
+import { rightsText } from './rights.ts';
 
 export const X509 = ALGORITHM['opaque-x509-certificate'];
 
+interface Stored extends Required<Pick<Certificate, 'der' | 'id' | 'label' | 'rights'>> {
+  readonly spki: Uint8Array;
+  /** DER, in hex. */
+  readonly subject: string;
+}
+
+interface Key extends PossibleOwner {
+  readonly isExportable: boolean;
+}
+
+const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
 /** The device stores any bytes under this algorithm. Returns null if they are no certificate. */
-function parsed(stored: Uint8Array): { readonly der: Uint8Array; readonly spki: Uint8Array } | null {
+function parsed(stored: Uint8Array): Pick<Stored, 'der' | 'spki' | 'subject'> | null {
   try {
     const der = new X509Certificate(unpackedCertificate(stored)).raw;
-    return { der, spki: certificateFields(der).publicKey };
+    const { publicKey, subject } = certificateFields(der);
+    return { der, spki: publicKey, subject: hexOf(subject) };
   } catch {
     return null;
   }
 }
 
 /** Returns null if the object is no certificate, or if this session cannot read it. */
-async function readCertificate(hsm: YubiHsm, info: ObjectInfo): Promise<ReturnType<typeof parsed>> {
-  if (info.algorithm !== X509 || sessionLacks(hsm, 'get-opaque') !== null) return null;
+async function readCertificate(hsm: YubiHsm, info: ObjectInfo): Promise<Stored | null> {
   const what = `read the ${objectInWords(info)}`;
   const stored = await hsm.call(getOpaque, { id: info.id }, what).catch((error: unknown) => {
     if (isNamed(error, 'insufficient-permissions')) return null;
     throw error;
   });
-  return stored && parsed(stored);
+  const content = stored && parsed(stored);
+  return content && { id: idHex(info.id), label: labelHexOf(info), rights: rightsText(info), ...content };
 }
 
-/** Returns null if the key has no certificate that this session can read. */
-export async function certificateOf(hsm: YubiHsm, key: HsmObject): Promise<Certificate | null> {
-  const { id, type } = key.info;
-  if (type !== OBJECT_TYPE['asymmetric-key'] || sessionLacks(hsm, 'get-opaque') !== null) return null;
-  const info = await hsm.info({ id, type: OBJECT_TYPE.opaque });
-  if (info === null) return null;
-  const found = await readCertificate(hsm, info);
-  const isOwn = found !== null && Buffer.compare(found.spki, await spkiOf(hsm, key)) === 0;
-  return isOwn ? { der: found.der, label: labelHexOf(info) } : null;
+async function readKey(hsm: YubiHsm, info: ObjectInfo): Promise<Key> {
+  const key = { info, isHalf: false };
+  const isKnownKind = kindOf(info).bits > 0;
+  const spki = isKnownKind ? await spkiOf(hsm, key) : null;
+  return { id: idHex(info.id), label: labelHexOf(info), spki, isExportable: whyNotExportable(key) === null };
 }
 
 /**
- * The inventory has every opaque object, and it moves in a backup of its own. So a key takes no certificate along. Only
- * a non-exportable key owns its certificate, because the successor needs one like it.
+ * Reads each object only once, because every key asks about all of them. The list is always new, and it shows by the
+ * sequence of an object that somebody has written that object again.
  */
-const ownsCertificate = (key: HsmObject): boolean => whyNotExportable(key) !== null;
+class Readings<Content> {
+  readonly #known = new WeakMap<YubiHsm, Map<string, Promise<Content | null>>>();
+  readonly #filter: ObjectFilter;
+  readonly #read: (hsm: YubiHsm, info: ObjectInfo) => Promise<Content | null>;
+
+  constructor(filter: ObjectFilter, read: (hsm: YubiHsm, info: ObjectInfo) => Promise<Content | null>) {
+    this.#filter = filter;
+    this.#read = read;
+  }
+
+  async all(hsm: YubiHsm): Promise<readonly Content[]> {
+    const known = this.#known.get(hsm) ?? new Map<string, Promise<Content | null>>();
+    this.#known.set(hsm, known);
+    const all: Content[] = [];
+    for (const listed of await hsm.list(this.#filter)) {
+      const name = `${listed.id}/${listed.sequence}`;
+      const reading = known.get(name) ?? hsm.info(listed).then((info) => info && this.#read(hsm, info));
+      known.set(name, reading);
+      reading.catch(() => known.delete(name));
+      const content = await reading;
+      if (content !== null) all.push(content);
+    }
+    return all;
+  }
+
+  forget(hsm: YubiHsm): void {
+    this.#known.delete(hsm);
+  }
+}
+
+const CERTIFICATES = new Readings({ type: OBJECT_TYPE.opaque, algorithm: X509 }, readCertificate);
+const KEYS = new Readings({ type: OBJECT_TYPE['asymmetric-key'] }, readKey);
+
+export function forgetCertificates(hsm: YubiHsm): void {
+  CERTIFICATES.forget(hsm);
+  KEYS.forget(hsm);
+}
+
+/** Returns the certificates that this session can read. */
+export async function storedCertificates(hsm: YubiHsm): Promise<readonly Stored[]> {
+  return sessionLacks(hsm, 'get-opaque') === null ? await CERTIFICATES.all(hsm) : [];
+}
+
+interface Owned extends Ownership<Key> {
+  readonly stored: Stored;
+  issuers(): readonly Stored[];
+}
+
+async function withOwners(hsm: YubiHsm): Promise<readonly Owned[]> {
+  const all = await storedCertificates(hsm);
+  if (all.length === 0) return [];
+  const ownersOf = ownersAmong(await KEYS.all(hsm));
+  const bySubject = groupBy(all, ({ subject }) => subject);
+  return all.map((stored) => {
+    const { keys, kind } = ownersOf(stored);
+    const issuers = () => storedIssuers(stored.der, (name) => bySubject.get(hexOf(name)) ?? []);
+    // A stray certificate needs a decision of its own if the key with its id cannot take it anywhere.
+    return { stored, kind, keys: keys.filter(({ isExportable }) => kind === 'own' || isExportable), issuers };
+  });
+}
+
+function ownedBy({ info }: HsmObject, all: readonly Owned[]): readonly Owned[] {
+  if (info.type !== OBJECT_TYPE['asymmetric-key']) return [];
+  return all.filter(({ keys }) => keys.some(({ id }) => id === idHex(info.id)));
+}
+
+/** Returns the certificates with the public key of this key, under any id. */
+export async function certificatesOf(hsm: YubiHsm, key: HsmObject): Promise<readonly Stored[]> {
+  return ownedBy(key, await withOwners(hsm)).flatMap(({ stored, kind }) => (kind === 'own' ? stored : []));
+}
 
 /** For export-certificates. */
 export async function ownedCertificates(hsm: YubiHsm, ref: KeyRef): Promise<Certificates> {
-  const key = ref.locator.class === 'private' ? await locate(hsm, ref) : null;
-  const certificate = key !== null && ownsCertificate(key) ? await certificateOf(hsm, key) : null;
-  return { kind: 'certificates', certificates: certificate === null ? [] : [certificate] };
+  const owned = ref.locator.class === 'private' ? ownedBy(await locate(hsm, ref), await withOwners(hsm)) : [];
+  const certificates = owned.map(
+    ({ stored: { der, id, label, rights }, kind }): Certificate => ({
+      der,
+      label,
+      rights,
+      ...(id !== ref.locator.id && { id }),
+      ...(kind === 'stray' && { isStray: true }),
+    }),
+  );
+  const above = new Set(owned.flatMap((each) => each.issuers()));
+  for (const { stored } of owned) above.delete(stored);
+  const issuers = [...above].map(({ der, id, label, rights }) => ({ der, id, label, rights }));
+  return { kind: 'certificates', certificates, ...(issuers.length === 0 ? {} : { issuers }) };
 }
 
-async function keyWithId(hsm: YubiHsm, id: number): Promise<HsmObject | null> {
-  const info = await hsm.info({ id, type: OBJECT_TYPE['asymmetric-key'] });
-  return info && { info, isHalf: false };
-}
-
-/** Says whether an object of the inventory is the certificate of a key, or a certificate without a key. */
-export async function certificateMarks(
-  hsm: YubiHsm,
-  info: ObjectInfo,
-): Promise<Pick<KeyRecord, 'isCertificate' | 'isLoneCertificate'>> {
-  if (info.algorithm !== X509) return {};
-  const key = await keyWithId(hsm, info.id);
-  if (key === null) return (await readCertificate(hsm, info)) === null ? {} : { isLoneCertificate: true };
-  return ownsCertificate(key) && (await certificateOf(hsm, key)) !== null ? { isCertificate: true } : {};
-}
-
-/** A certificate that no key owns has its opaque object as the owner, so that it does not count twice. */
+/** The certificate of an issuer belongs to every key whose certificate it has signed. */
 export async function listedCertificates(hsm: YubiHsm): Promise<readonly OtherObject[]> {
-  const objects: OtherObject[] = [];
-  for (const opaque of await hsm.list({ type: OBJECT_TYPE.opaque, algorithm: X509 })) {
-    const key = await keyWithId(hsm, opaque.id);
-    const certificate = key && (await certificateOf(hsm, key));
-    if (key === null || certificate === null) continue;
-    const id = idHex(opaque.id);
-    const owners = [ownsCertificate(key) ? id : objectName(opaque)];
-    objects.push(listedObject({ kind: 'certificate', id, label: certificate.label, owners }, certificate.der, null));
-  }
-  return objects;
+  const all = await withOwners(hsm);
+  const bonds = new Map<Stored, CertificateBond[]>();
+  const certifiedKeys = new Map<Stored, string[]>();
+  for (const owned of all)
+    for (const link of [owned.stored, ...owned.issuers()]) {
+      addTo(certifiedKeys, link, hexOf(owned.stored.spki));
+      for (const bond of bondsOf(owned, link !== owned.stored)) addTo(bonds, link, bond);
+    }
+  return all.map(({ stored }) => {
+    const { id, label, der } = stored;
+    const ofLone = bonds.has(stored) ? {} : { certifiedKeys: certifiedKeys.get(stored) };
+    return listedObject({ kind: 'certificate', id, label, ...ownedThrough(bonds.get(stored)), ...ofLone }, der, null);
+  });
+}
+
+type Marks = Pick<KeyRecord, 'isCertificate' | 'isLoneCertificate'>;
+
+/** For one inventory, which has every opaque object. Returns a function that marks the certificates among them. */
+export function certificateMarker(hsm: YubiHsm): (info: ObjectInfo) => Promise<Marks> {
+  let listed: readonly OtherObject[] | undefined;
+  return async (info) => {
+    if (info.algorithm !== X509) return {};
+    listed ??= await listedCertificates(hsm);
+    const certificate = listed.find(({ id }) => id === idHex(info.id));
+    if (certificate === undefined) return {};
+    return certificate.owners.length > 0 ? { isCertificate: true } : { isCertificate: true, isLoneCertificate: true };
+  };
 }

@@ -19,7 +19,7 @@ import { exportable, inWords } from '../actions/new-object.ts';
 import { longestContent } from '../actions/opaque.ts';
 import { signEcdsa, signEddsa, signPkcs1 } from '../commands/keys.ts';
 import { putOpaque } from '../commands/objects.ts';
-import { certificateOf, X509 } from '../objects/certificates.ts';
+import { certificatesOf, X509 } from '../objects/certificates.ts';
 import { spkiOf } from '../objects/fingerprints.ts';
 import { attributesOf, type HsmObject, kindOf, labelHexOf, objectInWords } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';
@@ -56,7 +56,7 @@ export const requestCertificate = requestCertificateBy<YubiHsm>({
       label: labelText(labelHexOf(info)) ?? '',
       attributes: attributesOf(key),
       spki: await spkiOf(hsm, key),
-      isCertified: async () => (await certificateOf(hsm, key)) !== null,
+      isCertified: async () => (await certificatesOf(hsm, key)).length > 0,
       sign(message, hash) {
         const data = type === 'other' ? message : createHash(hash).update(message).digest();
         return hsm.call(signerOf(type)[1], { id: info.id, data }, `sign a CSR with the ${objectInWords(info)}`);
@@ -104,8 +104,7 @@ const requestFor = (key: HsmObject, label: string): ObjectRequest => ({
 const lackingRights = (hsm: YubiHsm): string | null => sessionLacks(hsm, 'put-opaque', 'get-opaque');
 
 async function isStored(hsm: YubiHsm, { key, certificate }: Found): Promise<boolean> {
-  const stored = await certificateOf(hsm, key);
-  return stored !== null && certificate.raw.equals(stored.der);
+  return (await certificatesOf(hsm, key)).some(({ der }) => certificate.raw.equals(der));
 }
 
 /** A note says that the certificate will be stored. */
@@ -113,11 +112,10 @@ async function findingFor(hsm: YubiHsm, found: Found): Promise<Finding> {
   const { key, certificate, issuers } = found;
   const label = labelFor(found);
   const what = `the ${objectInWords(key.info)}`;
-  const stored = await certificateOf(hsm, key);
-  if (stored !== null) {
-    const which = certificate.raw.equals(stored.der)
-      ? 'this certificate'
-      : 'another certificate, which keyferry does not replace';
+  const stored = await certificatesOf(hsm, key);
+  const isThere = stored.some(({ der }) => certificate.raw.equals(der));
+  if (isThere || stored.some(({ id }) => id === idHex(key.info.id))) {
+    const which = isThere ? 'this certificate' : 'another certificate, which keyferry does not replace';
     return { level: 'duplicate', reason: `${what} already has ${which}` };
   }
   const [bytes, limit] = [certificate.raw.length, longestContent(hsm)];

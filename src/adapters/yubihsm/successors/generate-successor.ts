@@ -90,7 +90,10 @@ async function findingsFor(hsm: YubiHsm, successor: SuccessorObject): Promise<re
   const occupant = await occupantFinding(hsm, successor);
   if (occupant !== null) return [occupant];
   const obstacles = await obstaclesTo(hsm, successor);
-  return obstacles.length > 0 ? obstacles : [successorNote(successor.described), ...successor.notes.map(note)];
+  if (obstacles.length > 0) return obstacles;
+  // The plan blocks a later key that needs the same place.
+  const place = successor.id === undefined ? {} : { outputs: { objectPlace: `${successor.type}/${successor.id}` } };
+  return [{ ...successorNote(successor.described), ...place }, ...successor.notes.map(note)];
 }
 
 const SHARED_LABEL =
