@@ -58,20 +58,27 @@ export class Authority {
 export const successorOf = ({ dir }: Folder, label: string): KeyObject =>
   createPublicKey(readFileSync(join(dir, `requests/${label}.pub.pem`)));
 
-/** The label of each object here is also its id. The device must have been opened once. */
+/** By default, the label of each object here is also its id. The device must have been opened once. */
 export async function putCertificate(
   { dir }: Folder,
   device: string,
   label: string,
   { raw }: X509Certificate,
+  id = label,
 ): Promise<void> {
-  const attributes = certificateTemplate({ der: raw, label: labelHex(label) }, labelHex(label));
+  const attributes = certificateTemplate({ der: raw, label: labelHex(label) }, labelHex(id));
   await inHsm(join(dir, 'simulated', device), ({ module, session }) => module.C_CreateObject(session, attributes));
 }
 
 /** Puts a signing pair, RSA or EC, on the device `source`. A simulator takes an EC private key only wrapped. */
-export async function putPair({ dir }: Folder, label: string, pair: Pair, isExportable = false): Promise<void> {
-  const name = { TOKEN: true, LABEL: label, ID: Buffer.from(label) };
+export async function putPair(
+  { dir }: Folder,
+  label: string,
+  pair: Pair,
+  isExportable = false,
+  id = label,
+): Promise<void> {
+  const name = { TOKEN: true, LABEL: label, ID: Buffer.from(id) };
   const ofPublic = numbersOf(pair);
   const secret = randomBytes(32);
   const cipher = createCipheriv('id-aes256-wrap-pad', secret, Buffer.from('a65959a6', 'hex'));

@@ -116,13 +116,32 @@ it("a CSR names Microsoft's template, and the answer may have a newer one", () =
   expect(differences({ '1.3.6.1.4.1.311.21.7': 'DER:300706022a03020165' }, template)).toEqual([]);
 });
 
-it('the order of lists, case, additional names and stricter limits are no differences', () => {
+it.each<readonly [Fields, RegExp]>([
+  [{ extendedKeyUsage: null }, /^uses: allows only serverAuth,/],
+  [{ keyUsage: null }, /^uses: allows only digitalSignature, keyCertSign,/],
+  [{ basicConstraints: 'critical,CA:TRUE,pathlen:2' }, /^restrictions: has the path length 1 instead of 2$/],
+  [{ basicConstraints: 'critical,CA:TRUE' }, /^restrictions: has the path length 1 instead of an unlimited one$/],
+  [{ nameConstraints: null }, /^restrictions: adds name constraints$/],
+  [{ nameConstraints: 'permitted;DNS:a.example,permitted;DNS:b.example' }, /^restrictions: has stricter name/],
+  [{ policyConstraints: 'requireExplicitPolicy:2' }, /^restrictions: has stricter policy constraints$/],
+  [{ inhibitAnyPolicy: null }, /^restrictions: adds inhibit anyPolicy$/],
+  [{ tlsfeature: null }, /^restrictions: adds TLS features$/],
+])('an old certificate with %j allows more, while a CSR leaves that to the CA', (before, difference) => {
+  expect(differences({}, before)).toEqual([expect.stringMatching(difference)]);
+  expect(changesIn(certificate(), identityOf(certificate(before)))).toEqual([]);
+});
+
+it('the first host names must include the common name', () => {
+  const lost = (subject: string) => differences({ subject }, { subject, subjectAltName: null });
+  expect(lost('/CN=shop.example')).toEqual([]);
+  expect(lost('/CN=mail.example')).toEqual([expect.stringMatching(/^names: .*mail.example/)]);
+});
+
+it('the order of lists, case and additional names are no differences', () => {
   const answer = {
     subject: '/O=Example/CN=SHOP',
     subjectAltName: 'IP:192.0.2.1,DNS:www.shop.example,DNS:Shop.Example',
-    basicConstraints: 'critical,CA:TRUE,pathlen:0',
     nameConstraints: 'critical,permitted;DNS:b.example,permitted;DNS:a.example,excluded;DNS:x.a.example',
-    inhibitAnyPolicy: 'critical,0',
   };
   expect(differences(answer)).toEqual([]);
 });
