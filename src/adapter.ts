@@ -3,8 +3,10 @@
  *
  * @packageDocumentation
  */
+
 export type { ActionSpec, PredictedEffect } from './device/action-spec.ts';
 export type { Capabilities, Finding } from './device/adapter.ts';
+export type { CertificateBond } from './device/certificate-owners.ts';
 export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/action.ts';
 export { changes, creates, destroys } from './device/kit/predictions.ts';
 export { STORE_CERTIFICATE } from './device/kit/successor-contract.ts';

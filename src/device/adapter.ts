@@ -13,7 +13,6 @@
  */
 
 import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
-import type { CertificateBond } from '../keys/certificate-owners.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
@@ -21,6 +20,7 @@ import type { Secret } from '../keys/secret.ts';
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
 import type { Abilities } from './abilities.ts';
 import type { ActionSpec } from './action-spec.ts';
+import type { CertificateBond } from './certificate-owners.ts';
 import type { RunbookWriter } from './runbook.ts';
 import type { TwinBuilder } from './twin.ts';
 

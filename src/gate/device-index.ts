@@ -4,8 +4,8 @@
  */
 
 import { type BoundDevice, isKind, notYet, type OtherObject } from '../device/adapter.ts';
+import { ObjectsOfKeys } from '../device/certificate-owners.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { ObjectsOfKeys } from '../keys/certificate-owners.ts';
 import { compactLocator, onlyCopy } from '../keys/compact-record.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../keys/key-name.ts';

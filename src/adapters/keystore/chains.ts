@@ -1,11 +1,11 @@
 /** Finds the certificates of a key by its public key and by signatures, because PEM and JWK sets state no links. */
 
 import type { X509Certificate } from 'node:crypto';
+import { ownersAmong } from '../../device/certificate-owners.ts';
 import type { StoredObject } from '../../device/store/key-store.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import type { Certificates } from '../../formats/certificates/certificates.ts';
-import { ownersAmong } from '../../keys/certificate-owners.ts';
 import { labelHex, readable } from '../../keys/key-record.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
 import type { NamedCertificate } from './contents.ts';

@@ -19,13 +19,13 @@ import type {
   OtherObject,
   Reconciliation,
 } from '../../device/adapter.ts';
+import { bondsOf, ownedThrough, ownersAmong } from '../../device/certificate-owners.ts';
 import { ActingDevice } from '../../device/kit/acting-device.ts';
 import type { Arguments, Source } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
-import { bondsOf, ownedThrough, ownersAmong } from '../../keys/certificate-owners.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import {
   carriesMark,

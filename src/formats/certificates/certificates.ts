@@ -12,7 +12,7 @@ export interface Certificate {
   readonly traits?: Traits;
   /** The rights of its object, if it comes from a device with such rights. Only that adapter reads them. */
   readonly rights?: string;
-  /** True if it has the id of the key, but the public key of no key. It moves with the key, and says nothing about it. */
+  /** True if it has the id of the key, but the public key of no key. It only moves with the key. */
   readonly isStray?: true;
 }
 

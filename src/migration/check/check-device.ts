@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { carriesKeys, logsUse } from '../../device/abilities.ts';
 import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import { fullName, ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
@@ -17,7 +18,6 @@ import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { Gate } from '../../gate/gate.ts';
 import { GroundsCounter } from '../../gate/grounds.ts';
 import { type Answers, statementBehind, type Verdict } from '../../gate/verdict.ts';
-import { fullName, ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';

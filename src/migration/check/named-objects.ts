@@ -1,8 +1,8 @@
 /** Finds the objects of the old device that `check --explain` names. */
 
 import type { OtherObject } from '../../device/adapter.ts';
+import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
 import { type KeyRecord, labelText } from '../../keys/key-record.ts';
 import { namedKey } from '../../plan-model/key-list.ts';

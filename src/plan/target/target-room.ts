@@ -179,7 +179,7 @@ export function arrivalNames(
   return [...ids, ...names];
 }
 
-/** Returns a text that is equal for keys which cannot share an id on a PKCS#11 device, or null if the id may be shared. */
+/** Returns a text that is equal for keys which cannot share an id on a PKCS#11 device, or else null. */
 export function placeOfSuccessor(
   { class: keyClass, id }: Pick<KeyRecord, 'class' | 'id'>,
   { settings, description }: Pick<BoundDevice, 'settings' | 'description'>,

@@ -1,8 +1,8 @@
 /** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
 
 import { type BoundDevice, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ObjectsOfKeys } from '../../keys/certificate-owners.ts';
 import { viewOf } from '../../ledger/entry.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
 import { type RecordLine, writeRecord } from '../../ledger/records.ts';

@@ -4,11 +4,11 @@
 
 import { createHash, X509Certificate } from 'node:crypto';
 import type { StoredCertificate } from '../../../device/abilities.ts';
+import { publicKeyName } from '../../../device/certificate-owners.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';
 import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
-import { publicKeyName } from '../../../keys/certificate-owners.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import type { TraitName, Traits } from '../../../keys/traits.ts';
 import { addTo } from '../../../lists-by-key.ts';

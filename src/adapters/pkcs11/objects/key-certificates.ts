@@ -1,11 +1,12 @@
 /**
- * Reads the public keys with which src/keys/certificate-owners.ts links the certificates of a token to its keys. The
+ * Reads the public keys with which src/device/certificate-owners.ts links the certificates of a token to its keys. The
  * keys with one id are read together, and only once, because thousands of keys can share an id.
  */
+
+import { type Ownership, ownersAmong, type PossibleOwner, publicKeyName } from '../../../device/certificate-owners.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../formats/certificates/certificates.ts';
-import { type Ownership, ownersAmong, type PossibleOwner, publicKeyName } from '../../../keys/certificate-owners.ts';
 import { addTo } from '../../../lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';

@@ -5,12 +5,12 @@
 
 import { createHash } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
+import { bondsOf, type CertificateBond, ownedThrough } from '../../../device/certificate-owners.ts';
 import { allOf, inParallel } from '../../../device/in-parallel.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
 import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
 import { certificateRole } from '../../../formats/certificates/certificate-role.ts';
 import { nameIn } from '../../../formats/certificates/certificates.ts';
-import { bondsOf, type CertificateBond, ownedThrough } from '../../../keys/certificate-owners.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { addTo } from '../../../lists-by-key.ts';

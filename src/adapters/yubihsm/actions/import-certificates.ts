@@ -1,6 +1,6 @@
 /**
  * import-certificates copies the certificates of a key from one YubiHSM to another, as opaque objects with the same
- * label and rights. It replaces no object. A certificate from another kind of device has no such rights, and is refused.
+ * label and rights. It replaces no object. A certificate from another kind of device is refused.
  */
 import { WITHOUT_CERTIFICATES } from '../../../device/certificate-room.ts';
 import { ABSENT, applied, block, done } from '../../../device/kit/action.ts';

@@ -1,14 +1,10 @@
 /**
  * The certificates of a YubiHSM are opaque X.509 objects. The device connects them with no key, and may have chosen
- * their ids itself. So this file reads the public keys, and src/keys/certificate-owners.ts decides.
+ * their ids itself. So this file reads the public keys, and src/device/certificate-owners.ts decides.
  */
 
 import { X509Certificate } from 'node:crypto';
 import type { OtherObject } from '../../../device/adapter.ts';
-import { listedObject } from '../../../device/kit/listed-object.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import type { Certificate, Certificates } from '../../../formats/certificates/certificates.ts';
-import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
 import {
   bondsOf,
   type CertificateBond,
@@ -16,7 +12,11 @@ import {
   ownedThrough,
   ownersAmong,
   type PossibleOwner,
-} from '../../../keys/certificate-owners.ts';
+} from '../../../device/certificate-owners.ts';
+import { listedObject } from '../../../device/kit/listed-object.ts';
+import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
+import type { Certificate, Certificates } from '../../../formats/certificates/certificates.ts';
+import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
 import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
 import { addTo, groupBy } from '../../../lists-by-key.ts';
 import { getOpaque, type ObjectFilter, unpackedCertificate } from '../commands/objects.ts';

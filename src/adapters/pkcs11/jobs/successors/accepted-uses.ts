@@ -1,5 +1,5 @@
 /**
- * An old key may have uses that no standard mechanism of its type can perform. Its successor keeps them where the device
+ * An old key may have uses that no standard mechanism of its type can perform. Its successor keeps them if the device
  * allows that, because applications search by them, and vendors have mechanisms of their own. Other devices refuse such
  * a key: an nShield generates no EC key that may wrap (https://github.com/openssl-projects/pkcs11-provider/issues/791).
  */

@@ -1,8 +1,8 @@
 /** The one decision about the key to which a certificate belongs. */
 import { ECDH, generateKeyPairSync } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { ownersAmong, publicKeyName } from '../../../src/device/certificate-owners.ts';
 import { contentOf, derElement, elementsOf, TAG } from '../../../src/encoding/der.ts';
-import { ownersAmong, publicKeyName } from '../../../src/keys/certificate-owners.ts';
 
 const newSpki = (): Uint8Array =>
   generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'der' });
