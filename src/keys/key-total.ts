@@ -11,8 +11,13 @@ export const countsAsKey = (record: Countable): boolean =>
 export function uncountedText(records: readonly Countable[]): string {
   const uncounted = records.filter((record) => !countsAsKey(record));
   const publics = uncounted.filter((record) => record.class === 'public').length;
-  const logins = uncounted.length - publics;
-  return [publics > 0 && quantity(publics, 'public key'), logins > 0 && quantity(logins, 'login key')]
+  const certificates = uncounted.filter((record) => record.isCertificate).length;
+  const logins = uncounted.length - publics - certificates;
+  return [
+    publics > 0 && quantity(publics, 'public key'),
+    certificates > 0 && quantity(certificates, 'certificate'),
+    logins > 0 && quantity(logins, 'login key'),
+  ]
     .filter(Boolean)
     .join(' and ');
 }

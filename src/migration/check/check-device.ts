@@ -98,6 +98,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const listed = await listOf(old);
   const all = listed ?? [];
   const certificates = new ObjectsOfKeys(all);
+  // A certificate goes with its key even if a row names it. Such a row is no typing mistake, so it counts as used.
+  for (const object of all) if (object.owners.length > 0) options.leave?.find(object);
   const destroyed = ledger.destroyedPairs(serial);
   const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
   if (options.explain !== undefined) {
