@@ -1,4 +1,5 @@
 /** Tests the command `survey` on a simulated partition and on a SoftHSM token. Both have one key of each kind. */
+
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,6 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../src/keys/key-record.ts';
+import { pemFromSpki } from '../../../src/keys/public-key.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
@@ -59,14 +61,13 @@ const softHsm = (token: string): string =>
   `{ adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${token}, pin: { env: SURVEY_PIN } }`;
 const simulated = (state: string): string => `{ adapter: pkcs11, driver: simulated, state: ${state} }`;
 
-/**
- * A certificate that expires tomorrow, signed by the key itself outside the device. Only its names and dates matter
- * here.
- */
-function expiringCertificate(): Uint8Array {
-  const [key, pem] = [join(dir, 'ca.key'), join(dir, 'ca.pem')];
-  const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-sha1', '-days', '1', '-subj', '/CN=shop.example'];
-  execFileSync('openssl', [...request, '-keyout', key, '-out', pem], { stdio: 'ignore' });
+/** A certificate of this public key that expires tomorrow. */
+function expiringCertificate(spki: Uint8Array): Uint8Array {
+  const [key, publicKey, pem] = [join(dir, 'ca.key'), join(dir, 'shop.pub'), join(dir, 'shop.pem')];
+  writeFileSync(publicKey, pemFromSpki(spki));
+  execFileSync('openssl', ['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', key]);
+  const issuing = ['x509', '-new', '-sha1', '-days', '1', '-subj', '/CN=shop.example', '-key', key];
+  execFileSync('openssl', [...issuing, '-force_pubkey', publicKey, '-out', pem], { stdio: 'ignore' });
   return new X509Certificate(readFileSync(pem)).raw;
 }
 
@@ -82,7 +83,8 @@ async function fill(device: KeyDevice): Promise<void> {
 }
 
 async function certify(device: KeyDevice, like: KeyRef): Promise<void> {
-  const certificates = { kind: 'certificates', certificates: [{ der: expiringCertificate(), label: '' }] };
+  const der = expiringCertificate(await device.publicKey(like));
+  const certificates = { kind: 'certificates', certificates: [{ der, label: '' }] };
   await device.perform({ action: 'import-certificates', args: { certificates, like } });
 }
 

@@ -12,7 +12,7 @@ import { type Fingerprint, fingerprintOf } from '../../../keys/fingerprint.ts';
 import type { KeyType, Locator, NamedCurve } from '../../../keys/key-record.ts';
 import { rsaFromSpki, spkiFromRsa } from '../../../keys/public-key.ts';
 import { recoverPublicKey } from '../../../keys/public-key-recovery.ts';
-import { boolOf, bytesOf } from '../module/attribute-codec.ts';
+import { boolOf, bytesOf, hexOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
@@ -90,15 +90,32 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
     return { lacking: `${ownEd25519(token)}; move the key with the vendor's tools, and list it under leave` };
   if (numbers?.point?.length) return { spki: spkiFromPoint(curve, numbers.point) };
   if (keyClass === 'public') return { lacking: 'the device does not show the point of the key' };
-  const points = id === '' ? [] : await pointsWithId(token, id, curve);
+  const isCrowded = id !== '' && (await hasManyPoints(token, id, curve));
+  const points = id === '' || isCrowded ? [] : await pointsWithId(token, id, curve);
   const [only] = points;
   if (only !== undefined && points.length === 1) return { spki: spkiFromPoint(curve, only) };
   const spki = await signersKey(token, object, curve);
   if (spki !== null) return { spki };
   const rest = 'the key shows no point, and it cannot sign to prove its public key';
   if (id === '') return { lacking: `the key has no id by which its public key could be found, ${rest}` };
+  if (isCrowded) return { lacking: `different public keys on ${curve} have its id ${id}, ${rest}` };
   if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
   return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
+}
+
+/** Up to this many public keys with one id are all read for each private key with that id. */
+const MAX_SHARING = 8;
+
+/** Some programs give all pairs one id. Two different points prove that this id says nothing, so the search ends. */
+async function hasManyPoints(token: Token, id: string, curve: NamedCurve): Promise<boolean> {
+  const handles = token.index.publicKeys(id);
+  const points = new Set<string>();
+  for (const handle of handles.length > MAX_SHARING ? handles : []) {
+    const half = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'public'));
+    const point = half?.id === id && half.curve === curve ? half.numbers?.point : null;
+    if (point?.length && points.add(hexOf(barePoint(curve, point))).size > 1) return true;
+  }
+  return false;
 }
 
 /** Returns null if the key cannot make ECDSA signatures, or if the device wants the PIN again for each of them. */
