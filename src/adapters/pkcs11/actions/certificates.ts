@@ -106,9 +106,9 @@ const placeOf = (certificate: Certificate): string =>
   certificate.id === undefined ? digestOf(certificate) : `${certificate.id}/${digestOf(certificate)}`;
 
 /** Returns the places, of those that are given, at which the token has the certificate. `keyId` is hex. */
-async function placesOn(token: Token, keyId: string, places: readonly string[], isFresh = false): Promise<string[]> {
+async function placesOn(token: Token, keyId: string, places: readonly string[]): Promise<string[]> {
   if (places.length === 0) return [];
-  const all = await allCertificates(token, !isFresh);
+  const all = await allCertificates(token);
   return places.filter((place) => {
     const [digest, id = keyId] = place.split('/').reverse();
     return all.get(id)?.some((certificate) => digestOf(certificate) === digest);
@@ -125,10 +125,10 @@ const withNewName = ({ id, ...certificate }: Certificate, { newName, locator }: 
 /** An issuer counts as present under any id. */
 async function missingOn(token: Token, like: KeyRef, { certificates: given, issuers = [] }: Certificates) {
   const certificates = given.map((certificate) => withNewName(certificate, like));
-  const existing = await placesOn(token, like.locator.id, certificates.map(placeOf));
+  const isStored = await Promise.all(certificates.map((each) => isOnToken(token, each, each.id ?? like.locator.id)));
   const isThere = await Promise.all(issuers.map((issuer) => isOnToken(token, issuer)));
   return {
-    own: certificates.filter((certificate) => !existing.includes(placeOf(certificate))),
+    own: certificates.filter((_, index) => !isStored[index]),
     issuers: issuers.filter((_, index) => !isThere[index]),
   };
 }
@@ -225,7 +225,7 @@ export const importCertificates = pkcs11Action({
     if (expectation?.kind !== 'named') return ABSENT;
     const expected = expectation.name === '' ? [] : expectation.name.split(',');
     const arrived = await token.guard('reading', 'look for the new certificates', () =>
-      placesOn(token, like.locator.id, expected, true),
+      placesOn(token, like.locator.id, expected),
     );
     const result = imported(like.locator.id, arrived);
     if (arrived.length === expected.length) return applied(result);
@@ -260,7 +260,7 @@ export const deleteCertificates = pkcs11Action({
       },
     },
   ) {
-    const existing = await token.guard('reading', `look for the ${name}`, () => placesOn(token, id, sha256, true));
+    const existing = await token.guard('reading', `look for the ${name}`, () => placesOn(token, id, sha256));
     return existing.length > 0 ? ABSENT : applied(done({}));
   },
 });

@@ -93,11 +93,13 @@ export async function certificatesWithPublicKey(token: Token, spki: Uint8Array):
   return list.withPublicKey(spki);
 }
 
-/** True if the token has this certificate under any id. */
-export async function isOnToken(token: Token, { der }: Certificate): Promise<boolean> {
+/** True if the token has this certificate under the id (hex), or without that argument under any id. */
+export async function isOnToken(token: Token, { der }: Certificate, id?: string): Promise<boolean> {
   const list = listOn(token);
   await list.all(MAX_AGE_MS);
-  return list.withPublicKey(certificateFields(der).publicKey).some((each) => Buffer.compare(each.der, der) === 0);
+  return list
+    .withPublicKey(certificateFields(der).publicKey)
+    .some((each) => (id ?? each.id) === each.id && Buffer.compare(each.der, der) === 0);
 }
 
 /** Returns the certificates of the issuers that the token has, from the nearest one to the root. */
