@@ -144,6 +144,11 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
     }
     if (line === 'a task (in "openWork")') return waiting.openWork?.[0] ?? {};
     if (line === 'the block to paste (in "edit")') return waiting.edit ?? {};
+    if (line === 'an effect (in "effects")') {
+      const { effects } = (await run('plan show a.plan --json')).json as { effects: readonly { fate: string }[] };
+      return effects.find(({ fate }) => fate === 'created') ?? {};
+    }
+    if (line === 'the grounds of a check (in "grounds")') return Object((await run('check --json')).json.grounds);
     if (line === 'an error (in "error")') return JSON.parse((await run('keys nowhere --json')).stderr).error;
     if (line === 'build.json of the evidence') return JSON.parse(readFileSync(join(cwd, 'all/build.json'), 'utf8'));
     const { stdout, json } = await run(`${line.replace(' (first line)', '')} --json`);
