@@ -31,7 +31,7 @@ export async function helpRun(
     await run.journal.append({ kind: 'helper', event: 'started', ...me });
     try {
       const shared = new SharedObjects(run);
-      await shared.recall();
+      await shared.prepare(true);
       await moveRanges(run, new Mover(run, itemMover(run, shared.steps), () => undefined));
     } catch (cause) {
       const reason = cause instanceof Suspension ? cause.error : cause;

@@ -4,7 +4,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
 import { namedSteps, previewArguments, templateReferences } from '../../plan/steps/preview-arguments.ts';
 import { effectivePlaybook } from '../../plan/steps/routes.ts';
-import type { Step } from '../../playbook/model.ts';
+import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeObject, failedStep } from '../calls/leftovers.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { isComplete } from '../cleanup/cancel.ts';
@@ -44,10 +44,13 @@ export class SharedObjects {
    * Runs the `prepare` block. Steps that an earlier process completed do not run again. `hasKeys` is false if no keys
    * are left to move. Then the steps that only serve keys do not run. Objects that these steps created earlier are
    * looked up, so that `finally` can delete them.
+   *
+   * A worker gets the outputs in the same way, but it only reads. It rejects with Suspension if that is not enough.
    */
   async prepare(hasKeys: boolean): Promise<void> {
-    const context = await this.#begin(true);
-    const { playbook } = this.#run;
+    const { playbook, isHelper } = this.#run;
+    const context = await this.#begin(!isHelper);
+    if (isHelper) for (const step of spentReadings(playbook, context)) context.omitStep(step);
     const { prepare } = effectivePlaybook(playbook, hasKeys);
     for (const step of playbook.prepare) if (!prepare.includes(step)) await this.#recall(step, context);
     const verdict = await new Sequence({ onFailure: 'stop', undo: false }, prepare).walk(this.#run, context);
@@ -56,6 +59,11 @@ export class SharedObjects {
       return;
     }
     const why = context.reason ?? context.failure?.message ?? 'the result of a step is not known';
+    if (isHelper) {
+      const message = `this machine cannot get the outputs of prepare, so it takes no items and has changed nothing: ${why}`;
+      const hint = 'Check the devices and files of this machine. The owner of the run goes on without it.';
+      throw new Suspension('stopped', new KeyferryError('run-stopped', message, { hint, cause: context.failure }));
+    }
     const attentionError = new KeyferryError('needs-attention', `prepare: ${why}`, {
       scope: 'run',
       cause: context.failure,
@@ -179,7 +187,7 @@ export class SharedObjects {
 
   /**
    * Reads the calls of the `prepare` block from the journal. With `isCreating`, steps whose objects no longer exist
-   * will run again.
+   * will run again. Without it, no step of the block changes a device.
    */
   async #begin(isCreating: boolean): Promise<SequenceContext> {
     const { inputs, playbook } = this.#run;
@@ -194,7 +202,22 @@ export class SharedObjects {
       values: { inputs, steps: {} },
       earlierCalls,
       chain,
+      isReadOnly: !isCreating,
     });
     return this.#context;
   }
+}
+
+/**
+ * Returns the reading steps of `prepare` whose outputs only completed steps use. A worker does not repeat them, so it
+ * never exports a transit key that has arrived already.
+ */
+function spentReadings({ prepare, each, afterEach }: Playbook, { earlierCalls }: SequenceContext): ReadonlySet<Step> {
+  const spent = new Set<Step>();
+  const isOver = (step: Step): boolean => spent.has(step) || earlierCalls.get(step.id)?.state === 'applied';
+  for (const step of prepare.toReversed()) {
+    const users = [...prepare, ...each, ...afterEach].filter((other) => namedSteps(other).includes(step.id));
+    if (step.spec.effect === 'read' && users.length > 0 && users.every(isOver)) spent.add(step);
+  }
+  return spent;
 }

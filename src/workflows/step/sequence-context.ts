@@ -52,6 +52,8 @@ export interface ContextSeed {
   /** The context removes each call from this map when it handles the call, so the caller sees which calls are left. */
   readonly earlierCalls?: Map<string, EarlierCall>;
   readonly chain?: ValueChain;
+  /** If true, a step that would change a device fails, unless the journal has its result. */
+  readonly isReadOnly?: boolean;
 }
 
 /**
@@ -68,6 +70,7 @@ export class SequenceContext {
   /** Everything that the expressions of the playbook can refer to. Contains `steps`. */
   readonly values: Scope;
   readonly source: SourceKey | null;
+  readonly isReadOnly: boolean;
   readonly #steps: Record<string, Outputs> = {};
   readonly #earlierCalls: Map<string, EarlierCall>;
   readonly #chain: ValueChain;
@@ -88,7 +91,9 @@ export class SequenceContext {
   #doubt: string | null = null;
   #verification: Verification | null = null;
 
-  constructor({ scope, item, values, planned, source, earlierCalls = new Map(), chain = NO_CHAIN }: ContextSeed) {
+  constructor(seed: ContextSeed) {
+    const { scope, item, values, planned, source, earlierCalls = new Map(), chain = NO_CHAIN } = seed;
+    this.isReadOnly = seed.isReadOnly ?? false;
     this.scope = scope;
     this.item = item;
     this.planned = planned ?? null;

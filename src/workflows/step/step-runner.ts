@@ -122,6 +122,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     if (event !== 'step.done' || !context.isFromOldValues(step)) return event;
   }
   const openCall = earlierCall?.state === 'open' ? earlierCall : null;
+  if (context.isReadOnly && earlierCall !== undefined) return refuseChange(step, context);
   const { values } = context;
   if (context.lacksInput(step)) {
     if (openCall !== null) return reconcileFirst(context, openCall, previewArguments(step, values));
@@ -129,6 +130,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
   }
   if (missingSteps(step, context.steps).length > 0) return 'step.done';
   if (step.when !== null && step.when.evaluate(values) !== true) return 'step.done';
+  if (context.isReadOnly && step.spec.effect !== 'read') return refuseChange(step, context);
   if (step.approval !== null) await run.approvals.pass([step]);
   try {
     requireInputs(step, values.inputs);
@@ -164,6 +166,11 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
   } catch (error) {
     return await judgeFailure(run, step, context, error);
   }
+}
+
+function refuseChange({ id, target, action }: Step, context: SequenceContext): SequenceEvent {
+  context.explain(`the journal has no result of step ${id} (${target}.${action}) that this process can use`);
+  return 'step.failed';
 }
 
 /** The device is asked about a call that an earlier process began before anything else happens. */
