@@ -87,9 +87,9 @@ export class Decisions {
     const isBoundElsewhere = this.#leave === null && rows.some((row) => this.#bound.has(rowName(row)));
     let decision: Decision | undefined;
     for (const row of rows) {
-      // Versions up to 0.5.0 have bound every row without its type.
-      const untyped = rowName({ ...row, type: undefined });
-      const name = this.#bound.has(untyped) && !this.#bound.has(rowName(row)) ? untyped : rowName(row);
+      // A row that gains or loses its type is no new decision. Versions up to 0.5.0 have bound every row without one.
+      const spellings = [row.type, undefined, ...typesOf(object)].map((type) => rowName({ ...row, type }));
+      const name = spellings.find((each) => this.#bound.has(each)) ?? rowName(row);
       const isEarlier = row.by === earlier?.by && row.reason === earlier.reason;
       if (this.#bound.has(name) || isBoundElsewhere) {
         if (!(await this.#covers(name, contents))) continue;

@@ -118,6 +118,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const total = keys.length;
   for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))
     onProgress(objects.push(object), total);
+  lone.push(...straysOfReplaced(all, objects));
   const elsewhere = new Map<string, BoundDevice>();
   // A folder takes the place of no device, for these objects as for keys.
   const holders = others.filter(({ device }) => !carriesKeys(device));
@@ -187,6 +188,17 @@ function* drained<Value>(values: Value[]): Iterable<Value> {
 /** True for an object that counts beside the keys. */
 export const standsAlone = (object: OtherObject, ledger: Ledger, isOfDestroyed: IsOfPair): boolean =>
   object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && isOfDestroyed(object));
+
+/** A certificate that only has the id of a key moves with a copy of that key. No successor takes it along. */
+function straysOfReplaced(all: readonly OtherObject[], checked: readonly CheckedObject[]): readonly OtherObject[] {
+  const strays = all.filter(({ bonds }) => bonds?.every(({ kind }) => kind === 'stray'));
+  const replaced = new Set<string>();
+  for (const object of strays.length === 0 ? [] : checked) {
+    const { finding, copy } = object.result;
+    if ('key' in object && FINDINGS[finding].hasSuccessor && !copy) replaced.add(fullName(object.key.locator));
+  }
+  return strays.filter(({ bonds }) => bonds?.every((bond) => replaced.has(fullName(bond))));
+}
 
 const WITH_SAMPLE = { keepsSample: true };
 
@@ -351,7 +363,7 @@ class Check {
   }
 
   async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {
-    const { owners: _owners, parts: _parts, certifiedKeys: _certifiedKeys, problem, ...object } = listed;
+    const { owners: _owners, parts: _parts, certifiedKeys: _certifiedKeys, bonds: _bonds, problem, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
       if (object.unlisted !== undefined)

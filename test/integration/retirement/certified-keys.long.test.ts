@@ -1,7 +1,9 @@
 /** The gate alone says whether a copy or successor has its certificate, so "can go" leads to the destruction. */
+
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { deleteFromHsm } from '../../sequences/device-keys.ts';
 import { screenOf } from '../../support/files/listed-data.ts';
 import {
   Authority,
@@ -94,4 +96,34 @@ test('a step that comes too early exits with 4, and a finished one with 0', asyn
   await fixture.retire(4, 3);
   await destroy(fixture);
   for (const step of [1, 2, 3]) await fixture.retire(0, step);
+});
+
+test("a partner's certificate with the id of a replaced key keeps the old device until it is left behind", async () => {
+  const { fixture } = await withCertifiedKey('pkcs11', false);
+  await putCertificate(fixture, 'source', 'web', new Authority('Partner').root());
+  fixture.describe(inputs());
+  await fixture.migrate(4);
+  fixture.write('certificates/web.pem', authority.issue('web', successorOf(fixture, 'web')).toString());
+  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 4: .*leave/);
+  expect(await fixture.json(5, 'check')).toMatchObject({ items: [{ kind: 'certificate', finding: 'only-here' }] });
+  fixture.write('leave.csv', 'label,type,by,reason\nweb,certificate,Anna Berg,the partner has it\n');
+  fixture.describe(`leave: leave.csv\n${inputs()}`);
+  await fixture.migrate(0);
+  await destroy(fixture);
+  await fixture.json(0, 'check');
+});
+
+test('a row under leave is no new decision after it has lost its type', async () => {
+  const fixture = new MigrationFixture();
+  const leave = (type: string) =>
+    fixture.write('leave.csv', `label,type,by,reason\nold-0001,${type},Anna,a test key\n`);
+  await fixture.fill('old-', 1);
+  fixture.describe('leave: leave.csv');
+  leave('aes-256');
+  await fixture.json(0, 'check');
+  deleteFromHsm(join(fixture.dir, 'simulated/source'), 'old-0001');
+  await fixture.fill('old-', 1);
+  await fixture.json(5, 'check');
+  leave('');
+  await fixture.json(5, 'check');
 });
