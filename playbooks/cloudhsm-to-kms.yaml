@@ -32,6 +32,11 @@ inputs:
     enum: [any, "yes"]
     default: any
     description: "yes: the new KMS keys can be replicated into other Regions with kms-replicate. A KMS key can never change this"
+  hmac_hash:
+    type: string
+    enum: [none, sha224, sha256, sha384, sha512]
+    default: none
+    description: "the hash that applications use with HMAC keys whose source names none. A KMS key can never change it; none: the length decides"
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }
   expires:
     type: string
@@ -61,6 +66,7 @@ each:
     with:
       like: "${{ key }}"
       usage-if-unclear: "${{ inputs.usage }}"
+      hmac-hash: "${{ inputs.hmac_hash }}"
       administrators: "${{ inputs.administrators }}"
       users: "${{ inputs.users }}"
       tags: "${{ inputs.tags }}"
@@ -93,31 +99,30 @@ each:
 
   # A private key is compared by its public key, an HMAC key of 256 bits by a MAC. For other secrets, see classic-to-kms.yaml.
   - do: verify.same-key
-    when: key.class == "private" || key.type != "aes" && key.bits == 256
+    when: 'key.class == "private" || key.type != "aes" && key.bits == 256 && (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) != "sha224"'
     with: { source: "${{ key }}", target: "${{ steps.imported.key }}" }
-  - id: control
-    do: account.refuse-other-material
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ steps.imported.key }}" }
-  - id: parameters_again
-    do: account.get-import-parameters
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
-  - id: wrapper_again
-    do: cluster.import-public-key
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping }
-  - id: wrapped_again
-    do: cluster.wrap-key
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: rsa-oaep-sha256 }
-  - do: account.confirm-material
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with:
-      key: "${{ steps.imported.key }}"
-      wrapped-key: "${{ steps.wrapped_again.data }}"
-      parameters: "${{ steps.parameters_again.parameters }}"
-      control: "${{ steps.control.refusal }}"
+  - when: >-
+      key.type == "aes" ? inputs.verify == "re-import"
+      : key.class == "secret" && (key.bits != 256 || (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) == "sha224")
+    steps:
+      - id: control
+        do: account.refuse-other-material
+        with: { key: "${{ steps.imported.key }}" }
+      - id: parameters_again
+        do: account.get-import-parameters
+        with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
+      - id: wrapper_again
+        do: cluster.import-public-key
+        with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping }
+      - id: wrapped_again
+        do: cluster.wrap-key
+        with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: rsa-oaep-sha256 }
+      - do: account.confirm-material
+        with:
+          key: "${{ steps.imported.key }}"
+          wrapped-key: "${{ steps.wrapped_again.data }}"
+          parameters: "${{ steps.parameters_again.parameters }}"
+          control: "${{ steps.control.refusal }}"
   - do: account.check-usable
     with: { key: "${{ steps.imported.key }}" }
 

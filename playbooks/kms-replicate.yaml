@@ -25,6 +25,11 @@ inputs:
   tags: { type: string, default: "", description: "tags for the replicas: team=payments, stage=test" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because KMS knows none" }
   expires: { type: string, default: never, description: "when KMS deletes the material of the replicas: 90d, 12h, a date with time zone, or never" }
+  hmac_hash:
+    type: string
+    enum: [none, sha224, sha256, sha384, sha512]
+    default: none
+    description: "the hash with which the HMAC keys were imported; needed only for sha224"
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }
   verify:
     type: string
@@ -85,31 +90,30 @@ each:
 
   # A private key is compared by its public key, an HMAC key of 256 bits by a MAC. For other secrets, see classic-to-kms.yaml.
   - do: verify.same-key
-    when: key.class == "private" || key.type != "aes" && key.bits == 256
+    when: 'key.class == "private" || key.type != "aes" && key.bits == 256 && (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) != "sha224"'
     with: { source: "${{ key }}", target: "${{ steps.imported.key }}" }
-  - id: control
-    do: replica.refuse-other-material
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ steps.imported.key }}" }
-  - id: parameters_again
-    do: replica.get-import-parameters
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
-  - id: wrapper_again
-    do: cluster.import-public-key
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping }
-  - id: wrapped_again
-    do: cluster.wrap-key
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: rsa-oaep-sha256 }
-  - do: replica.confirm-material
-    when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
-    with:
-      key: "${{ steps.imported.key }}"
-      wrapped-key: "${{ steps.wrapped_again.data }}"
-      parameters: "${{ steps.parameters_again.parameters }}"
-      control: "${{ steps.control.refusal }}"
+  - when: >-
+      key.type == "aes" ? inputs.verify == "re-import"
+      : key.class == "secret" && (key.bits != 256 || (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) == "sha224")
+    steps:
+      - id: control
+        do: replica.refuse-other-material
+        with: { key: "${{ steps.imported.key }}" }
+      - id: parameters_again
+        do: replica.get-import-parameters
+        with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }
+      - id: wrapper_again
+        do: cluster.import-public-key
+        with: { public-key: "${{ steps.parameters_again.public_key }}", label: kms-import, purpose: wrapping }
+      - id: wrapped_again
+        do: cluster.wrap-key
+        with: { key: "${{ key }}", wrapping-key: "${{ steps.wrapper_again.key }}", mechanism: rsa-oaep-sha256 }
+      - do: replica.confirm-material
+        with:
+          key: "${{ steps.imported.key }}"
+          wrapped-key: "${{ steps.wrapped_again.data }}"
+          parameters: "${{ steps.parameters_again.parameters }}"
+          control: "${{ steps.control.refusal }}"
   - do: replica.check-usable
     with: { key: "${{ steps.imported.key }}" }
 

@@ -31,6 +31,11 @@ inputs:
   users: { type: string, default: "", description: "only AWS KMS: ARNs that may use the keys, separated by commas" }
   tags: { type: string, default: "", description: "only AWS KMS: tags for the keys, such as team=payments, stage=test" }
   multi_region: { type: string, enum: [any, "yes"], default: any, description: "only AWS KMS: yes creates multi-Region keys" }
+  hmac_hash:
+    type: string
+    enum: [none, sha224, sha256, sha384, sha512]
+    default: none
+    description: "only AWS KMS: the hash that applications use with HMAC keys whose source names none. A KMS key can never change it; none: the length decides"
 
 # Exportable keys keep their material: hsm-to-hsm.yaml moves them.
 keys:
@@ -50,6 +55,7 @@ each:
       users: "${{ inputs.users }}"
       tags: "${{ inputs.tags }}"
       multi-region: "${{ inputs.multi_region }}"
+      hmac-hash: "${{ inputs.hmac_hash }}"
   # Devices without aliases leave this step out.
   - id: alias
     do: target.point-alias

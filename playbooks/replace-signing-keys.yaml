@@ -23,6 +23,8 @@ inputs:
   subject: { type: string, default: "", description: "for keys without a certificate: whom the new one is for, such as CN={label}, O=Example, C=CH" }
   names: { type: string, default: "", description: "for keys without a certificate: its host names and addresses, with commas between them" }
   without_csr: { type: boolean, default: false, description: "for keys without a certificate: writes no CSR, so they need no subject" }
+  csr_without: { type: string, default: "", description: "purposes and extensions that the CSRs leave out, such as clientAuth, must-staple" }
+  rewrite_csr: { type: boolean, default: false, description: "writes a CSR again if it differs from these inputs, and keeps the earlier one" }
   extractable: { type: boolean, default: false, description: "with false, the new private keys can never be exported" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
@@ -83,6 +85,8 @@ each:
       certificates: "${{ steps.old.data }}"
       subject: "${{ inputs.subject }}"
       names: "${{ inputs.names }}"
+      without: "${{ inputs.csr_without }}"
+      rewrite: "${{ inputs.rewrite_csr }}"
       label: "${{ key.label }}" # replaces {label}
       path: "${{ inputs.folder }}/${{ inputs.with_id ? key.file_name_with_id : key.file_name }}.csr"
   - do: target.write-public-key

@@ -19,6 +19,11 @@ inputs:
   prefix: { type: string, default: payments-, description: retires the keys whose label begins with this text }
   elsewhere: { type: string, default: "", description: "what else is encrypted under these keys, and why nobody needs it any more; keyferry overview asks for this" }
   trust: { type: string, default: "", description: "for replaced signing keys: why nobody needs their signatures any more, and who says so" }
+  hmac_hash:
+    type: string
+    enum: [none, sha224, sha256, sha384, sha512]
+    default: none
+    description: "for HMAC keys in AWS KMS: the hash that the applications use; keyferry check asks for this"
   allow_lost: { type: string, default: "", description: "uses that the copies may lack, with commas between them; keyferry check names them" }
   without_successor: { type: boolean, default: false, description: also retires keys that have no copy or successor on the target }
 

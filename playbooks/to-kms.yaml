@@ -32,6 +32,11 @@ inputs:
     enum: [any, "yes"]
     default: any
     description: "yes: the new KMS keys can be replicated into other Regions with kms-replicate. A KMS key can never change this"
+  hmac_hash:
+    type: string
+    enum: [none, sha224, sha256, sha384, sha512]
+    default: none
+    description: "the hash that applications use with HMAC keys whose source names none. A KMS key can never change it; none: the length decides"
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }
   expires:
     type: string
@@ -59,6 +64,7 @@ each:
     with:
       like: "${{ key }}"
       usage-if-unclear: "${{ inputs.usage }}"
+      hmac-hash: "${{ inputs.hmac_hash }}"
       administrators: "${{ inputs.administrators }}"
       users: "${{ inputs.users }}"
       tags: "${{ inputs.tags }}"
@@ -92,10 +98,12 @@ each:
 
   # A private key is compared by its public key, an HMAC key of 256 bits by a MAC.
   - do: verify.same-key
-    when: key.class == "private" || key.type != "aes" && key.bits == 256
+    when: 'key.class == "private" || key.type != "aes" && key.bits == 256 && (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) != "sha224"'
     with: { source: "${{ key }}", target: "${{ steps.imported.key }}" }
   # KMS accepts a second import only if it has the same material. That proves the other secrets.
-  - when: 'key.type == "aes" ? inputs.verify == "re-import" : key.class == "secret" && key.bits != 256'
+  - when: >-
+      key.type == "aes" ? inputs.verify == "re-import"
+      : key.class == "secret" && (key.bits != 256 || (key.hmac_hash == "" ? inputs.hmac_hash : key.hmac_hash) == "sha224")
     steps:
       - id: control
         do: target.refuse-other-material

@@ -59,6 +59,9 @@ export const byAge = (a: X509Certificate, b: X509Certificate): number =>
   Date.parse(b.validFrom) - Date.parse(a.validFrom) ||
   Date.parse(b.validTo) - Date.parse(a.validTo);
 
+export { OMITTABLE, omissionProblem, omitParts, omittedNames } from '../formats/certificates/omitted-parts.ts';
+export type { RequestInfo };
+
 /** Returns the content of a CSR, or null if the file cannot be read, is no CSR, or was edited. */
 export function requestIn(file: string): RequestInfo | null {
   try {

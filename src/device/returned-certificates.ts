@@ -17,6 +17,7 @@ import {
 import { chainEnds, isRoot, isSignedBy, issuersOf, whyInvalid } from '../formats/certificates/chain.ts';
 import { changesIn, type Expected } from '../formats/certificates/compare-certificate.ts';
 import { type Comparable, distinguishedName } from '../formats/certificates/names.ts';
+import { omitParts } from '../formats/certificates/omitted-parts.ts';
 import type { CertificateChange } from '../keys/certificate-changes.ts';
 import type { KeyRef } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
@@ -75,14 +76,16 @@ function hasRenewed(newer: X509Certificate, older: X509Certificate, known: reado
 /**
  * The one judgement of a successor's certificate, whether it is in a file or on a device. Returns everything for which
  * a verifier of the old certificate could refuse it. `known` are the certificates among which issuers are looked for.
+ * `without` names the purposes and extensions that the CSR has left out.
  */
 export function judgeCertificate(
   certificate: X509Certificate,
   demand: Demand,
   known: readonly X509Certificate[],
+  without = '',
 ): readonly CertificateChange[] {
   try {
-    return [...differences(certificate, demand, known), ...invalidLinks(certificate, known)];
+    return [...differences(certificate, demand, known, without), ...invalidLinks(certificate, known)];
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return [{ name: 'unknown', text: 'cannot be compared, because a name in it is malformed' }];
@@ -93,11 +96,17 @@ function differences(
   certificate: X509Certificate,
   demand: Demand,
   known: readonly X509Certificate[],
+  without: string,
 ): readonly CertificateChange[] {
   if (demand === 'none') return [];
   if (demand === 'unknown') return [{ name: 'unknown', text: 'cannot be compared, because its request is missing' }];
   if (!(demand instanceof X509Certificate)) return changesIn(certificate.raw, demand);
-  return [...changesIn(certificate.raw, certificateFields(demand.raw)), ...otherIssuerKey(certificate, demand, known)];
+  const old = certificateFields(demand.raw);
+  const fromOld = changesIn(certificate.raw, old);
+  const fromRequest = without === '' ? fromOld : changesIn(certificate.raw, omitParts(old, without).identity);
+  // A CA may add what the CSR has left out.
+  const changes = fromOld.length < fromRequest.length ? fromOld : fromRequest;
+  return [...changes, ...otherIssuerKey(certificate, demand, known)];
 }
 
 const issuerOf = ({ raw }: X509Certificate): Comparable => distinguishedName(certificateFields(raw).issuer);

@@ -10,6 +10,7 @@ export const CAUSES = {
   'not-exportable': 'it is not exportable',
   'cannot-decrypt': 'it cannot decrypt',
   'cannot-sign': 'it is no private key that signs',
+  'no-fixed-hash': 'it has no copy or successor in AWS KMS that is an HMAC key',
   'no-certificate': 'its device has no certificate for it',
   'certificates-stay': 'its certificates stay on the old device',
   'no-listed-file': 'no list names a file that is encrypted with it',

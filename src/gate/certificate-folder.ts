@@ -162,9 +162,13 @@ export class CertificateFolder {
     if (demands.length === 0)
       demands.push(candidates.length === 0 ? 'none' : await this.#writtenRequest(replacement, settings));
     const allowed = allowedChanges(settings.inputs ?? {});
+    const without = [replacement.entry?.requestFile?.by.inputs, settings.inputs]
+      .flatMap((inputs) => inputs?.csr_without || [])
+      .join();
     const answered = (demand: Demand): Answered => {
       const answers = candidates.map(({ certificate, ...place }): Judged => {
-        const changes = certificate === undefined ? [UNREADABLE] : judgeCertificate(certificate, demand, known);
+        const changes =
+          certificate === undefined ? [UNREADABLE] : judgeCertificate(certificate, demand, known, without);
         return { ...place, changes, refused: changes.filter(({ name }) => !isAllowedChange(name, allowed)) };
       });
       const words = demand instanceof X509Certificate ? oldInWords(demand) : undefined;

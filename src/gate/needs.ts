@@ -9,6 +9,7 @@ import { applications } from './needs/applications.ts';
 import { backups } from './needs/backups.ts';
 import { certificates } from './needs/certificates.ts';
 import { escrow } from './needs/escrow.ts';
+import { hmacHash } from './needs/hmac-hash.ts';
 import { keyItself } from './needs/key-itself.ts';
 import { listedFiles } from './needs/listed-files.ts';
 import { ownName } from './needs/own-name.ts';
@@ -89,6 +90,12 @@ export const NEEDS = {
     blocks: [...WITH_SUBSTITUTE, ...BARE, 'planned-destroy', 'rollback', 'file-rollback'],
     warns: [],
     judge: listedFiles,
+  }),
+  hash: need({
+    title: 'the hash of its HMACs',
+    blocks: WITH_SUBSTITUTE,
+    warns: [],
+    judge: hmacHash,
   }),
   'unlisted-data': need({
     title: 'data that nobody has listed',

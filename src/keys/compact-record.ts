@@ -116,5 +116,6 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     rights !== undefined && { rights: sharedText(rights) },
     certificateLabel !== undefined && { certificateLabel },
     record.isOnFixedDevice && { isOnFixedDevice: true },
+    record.hmacHash !== undefined && { hmacHash: sharedText(record.hmacHash) },
   );
 }

@@ -35,6 +35,9 @@ export const isOfEveryImport = (difference: Difference): boolean =>
 /** The `attribute` of a successor that reads and writes only the ciphertext of its service. */
 export const OWN_FORMAT = 'format';
 
+/** The `attribute` of a new HMAC key that computes only one hash. */
+export const FIXED_HASH = 'hash';
+
 const OFFICER = 'Only the security officer of the new device can mark the copy as trusted';
 
 /** Returns why no PKCS#11 device can give the trait to a copy, or null if one can. */

@@ -252,6 +252,8 @@ export interface KeyRecord {
    * itself never changes, because stored plans and playbooks compare it.
    */
   readonly algorithm?: string;
+  /** Only for a generic secret whose device or file names the hash of its HMACs, for example `sha256`. */
+  readonly hmacHash?: string;
   /** Only for keys on a named curve. */
   readonly curve?: NamedCurve;
   /** Six hex digits, or null if the key cannot compute a check value. */
@@ -311,6 +313,8 @@ export interface KeyRef {
   readonly salt?: string;
   /** The name that a list of keys gives to the copy or successor of this key. */
   readonly newName?: NewName;
+  /** The hash that a list of keys names for this HMAC key. */
+  readonly listedHash?: string;
   /** The choice of the plan for `mechanism: auto`. A device uses one of its fallbacks only if it stands here. */
   readonly plannedMechanism?: string;
   /** An import into a rotated key sets this to the id of the imported material, unless that is the current one. */

@@ -21,6 +21,8 @@ export interface WrappedPayload {
   readonly usage?: KeyAttributes;
   /** Absent if the source key has none, or if its device knows none. */
   readonly restrictions?: Restrictions;
+  /** Only for an HMAC key with a type for its hash, for example `hmac-sha256`. */
+  readonly algorithm?: string;
   /** Only for keys on a curve, and only if the wrapping step knows it. */
   readonly curve?: NamedCurve;
   /** The rights of the source key in the format of its device. Only devices of the same kind can read it. */

@@ -14,6 +14,8 @@ export interface Consent {
   readonly trust?: string | undefined;
   /** The names of the uses and restrictions that a copy may lack. */
   readonly allowedLosses?: readonly string[];
+  /** The hash that applications use with the HMAC keys for which nothing else names one. */
+  readonly hmacHash?: string | undefined;
 }
 
 /** A person says that nobody needs signatures of the key with this name any more. */
@@ -84,6 +86,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   newNameOf(key: NamedObject): NewName | undefined;
   /** Returns the label or id in the column `adopt-successor` of the row of this key. */
   namedSuccessorOf(key: NamedObject): string | undefined;
+  /** Returns the hash in the column `hmac-hash` of the row of this key. */
+  listedHashOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */

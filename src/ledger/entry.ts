@@ -43,8 +43,12 @@ export interface Witness {
   readonly isWeak: boolean;
   /** True for the stage `escrow` of a migration. No application uses its copies. */
   readonly isEscrow?: boolean;
-  /** The inputs of a run that decide whether its new keys are exportable, and when they expire. */
-  readonly lastingInputs?: Readonly<Record<string, string>>;
+  /** The inputs of a run, as text. */
+  readonly inputs?: Readonly<Record<string, string>>;
+  /** Only for a run of a migration: the names of the inputs that have not come from its file. */
+  readonly typedInputs?: readonly string[] | undefined;
+  /** The hash that the operator has named for the HMAC keys of a run. */
+  readonly hmacHash?: string | undefined;
   /**
    * Only for a run of a migration: the new labels of its copies in AWS KMS, by the `locatorName` of their sources. Such
    * a label becomes an alias, so the locator of the copy does not have it.
@@ -256,6 +260,10 @@ export class KeyEntry {
   declare hasRequest: true | undefined;
   /** The signed part of that CSR, in base64. Runs record it for keys without a certificate. */
   declare request: string | undefined;
+  /** The run that has written the newest CSR, and the path that the file had then. */
+  declare requestFile: { readonly by: Witness; readonly path: string } | undefined;
+  /** The hash that a list of keys named when the key got its copy or successor. */
+  declare listedHash: string | undefined;
   /** When the copy expires according to the newest check, in milliseconds since the epoch. */
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */

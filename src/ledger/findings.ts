@@ -98,6 +98,13 @@ const TABLE = {
     words: 'the same key is on NEW, but data in the old format may still need the old key',
     task: 'format',
   },
+  'guessed-hash': {
+    ...PENDING,
+    words: 'on NEW, but nobody has confirmed its HMAC hash',
+    hasSuccessor: true,
+    task: 'guessed-hash',
+  },
+  'other-hash': { ...PENDING, words: 'on NEW, but with ANOTHER HMAC HASH', hasSuccessor: true, task: 'other-hash' },
   unconfirmed: { ...FAULT, words: 'packed, without a recent receipt', task: 'decision' },
   'service-need': {
     ...FAULT,

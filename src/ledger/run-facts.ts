@@ -2,6 +2,7 @@
  * Turns the journal of a run into facts of the ledger. An item establishes only the facts that its steps declare, and
  * only if it has finished. So a run that declares nothing changes nothing.
  */
+
 import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
@@ -9,12 +10,15 @@ import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../j
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
+import { readHash } from '../keys/hmac-hash.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator, locatorName, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences } from '../plan-model/facts.ts';
+import { listedHashIn } from '../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
+import { rewritesRequests } from '../plan-model/rewriting.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Consent } from './current-migration.ts';
 import {
@@ -59,9 +63,12 @@ export async function addFolders(ledger: Ledger, record: RecordedRun): Promise<v
     for await (const stored of record.items(['migrated'])) facts.addItem(stored);
 }
 
-function lastingInputsOf({ inputs }: PlanHead): Witness['lastingInputs'] {
-  const names = ['extractable', 'exportable', 'expires'].filter((name) => inputs[name] !== undefined);
-  return Object.fromEntries(names.map((name) => [name, String(inputs[name])]));
+/** An operator's own playbook can name the hash in the key spec of the one step that creates its KMS keys. */
+function hashNamedIn(plan: PlanHead): string | undefined {
+  type Steps = readonly { readonly when?: unknown; readonly with?: { readonly spec?: unknown } }[];
+  const { each = [] } = (pinnedDocument(plan) ?? {}) as { readonly each?: Steps };
+  const specified = each.flatMap((step) => (step.when === undefined && readHash(step.with?.spec)) || []);
+  return specified.length === 1 ? specified[0] : readHash(plan.inputs.hmac_hash);
 }
 
 export const witnessOf = (run: string, plan: PlanHead): Witness => ({
@@ -73,7 +80,9 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   differs: namedDifferences(plan),
   isWeak: (pinnedDocument(plan) as { readonly verify?: unknown } | null)?.verify === 'weak',
   isEscrow: isEscrow(plan),
-  lastingInputs: lastingInputsOf(plan),
+  inputs: Object.fromEntries(Object.entries(plan.inputs).map(([name, value]) => [name, String(value)])),
+  typedInputs: plan.migrationPlan === undefined ? plan.typedInputs : undefined,
+  hmacHash: hashNamedIn(plan),
   aliasLabels: plan.migration === undefined ? undefined : new Map(),
 });
 
@@ -88,6 +97,7 @@ export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent =>
   statement: statementIn(inputs),
   trust: asStatement(inputs.trust, 'trust'),
   allowedLosses: lossesIn(inputs.allow_lost),
+  hmacHash: readHash(inputs.hmac_hash),
 });
 
 const NEVER = (): boolean => false;
@@ -136,6 +146,11 @@ interface KeyItem {
   readonly fact: Dated;
 }
 
+interface RequestOutputs {
+  readonly request?: string;
+  readonly content?: { readonly der?: string };
+}
+
 class RunFacts {
   readonly #ledger: Ledger;
   readonly #record: RecordedRun;
@@ -155,7 +170,7 @@ class RunFacts {
   /** The indexes of the items for which a successor may have been generated. */
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
-  readonly #requested = new Map<number | null, string | undefined>();
+  readonly #requested = new Map<number | null, RequestOutputs>();
   /** The SHA-256 of the result that the run has put in place for each item. */
   readonly #committed = new Map<number | null, string>();
   readonly #moved: MovedManifest | null;
@@ -325,7 +340,7 @@ class RunFacts {
       else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate-request') }))
       if (entry.kind === 'outcome' && entry.result === 'applied')
-        this.#requested.set(entry.call.item, (entry.outputs?.content as { readonly der?: string } | undefined)?.der);
+        this.#requested.set(entry.call.item, entry.outputs ?? {});
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('result-in-place') }))
       if (entry.kind === 'outcome' && typeof entry.outputs?.digest === 'string')
         this.#committed.set(entry.call.item, entry.outputs.digest);
@@ -418,6 +433,10 @@ class RunFacts {
     if (plan.inventory === undefined && device !== undefined && this.#countsKeys(device))
       this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
     const item = { entry, stored, record, ending, fact };
+    if (this.#onlyWritesFiles(item)) {
+      this.#addRequest(entry, stored);
+      return;
+    }
     if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
     this.#addArrival(item);
     this.#addFiles(item);
@@ -427,6 +446,22 @@ class RunFacts {
       const reason = state === 'done' ? null : (stored.reason ?? stored.error?.message ?? null);
       entry.end({ by: fact.by, at: fact.at, item: stored.item.key, state, reason });
     }
+  }
+
+  /** A run that writes a CSR again leaves the successor as it is, even if the run fails or is rolled back. */
+  #onlyWritesFiles({ entry, stored: { item } }: KeyItem): boolean {
+    if (!rewritesRequests(this.#record.plan)) return false;
+    const { state, locator } = entry.successor ?? {};
+    const isOnTarget = this.#by.devices.some(({ serial }) => serial === locator?.serial);
+    return state === 'holds' && isOnTarget && !item.refutes && !this.#generating.has(item.index);
+  }
+
+  #addRequest(entry: KeyEntry, { item }: StoredItem): void {
+    const outputs = this.#requested.get(item.index);
+    if (outputs === undefined) return;
+    entry.hasRequest = true;
+    entry.requestFile = { by: this.#by, path: outputs.request ?? '' };
+    if (outputs.content?.der !== undefined) entry.request = outputs.content.der;
   }
 
   /** False if the run never reached the key or left it out, and its result would hide the result of an earlier run. */
@@ -518,9 +553,9 @@ class RunFacts {
       state: isLost ? 'lost' : 'holds',
     });
     if (isReplaced && record.versions !== undefined) entry.replacedVersion = record.versions.latest;
-    if (isReplaced && this.#requested.has(stored.item.index)) entry.hasRequest = true;
-    const request = this.#requested.get(stored.item.index);
-    if (isReplaced && request !== undefined) entry.request = request;
+    const listedHash = source.kind === 'key' ? listedHashIn(source) : undefined;
+    if (listedHash !== entry.listedHash && target.adapter === 'kms') entry.listedHash = listedHash;
+    if (isReplaced) this.#addRequest(entry, stored);
     if (isReplaced && ending === 'done' && this.#has('certificate-request'))
       entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }

@@ -3,11 +3,11 @@
  * does not know the inputs of the migration, so a plan decides about the keys for which the survey has found no route.
  */
 import { locatorName } from '../keys/key-record.ts';
-import { usagesToChoose } from '../plan-model/causes.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { planStage } from './stage.ts';
+import { missingInput } from './stage-tasks.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 
 /** Maps the `locatorName` of each such key to the reason from the plan. */
@@ -23,8 +23,8 @@ export async function blockedKeys(
   const { items } = await planStage(work, { name: 'move', playbook, keyList: chosenKeys(doubtful, listed) });
   for (const { action, source, reason } of items) {
     if (action !== 'block' || source.kind !== 'key' || reason === null) continue;
-    // The choice of a usage is a task of its own.
-    if (usagesToChoose(reason) === undefined) blocked.set(locatorName(source.record.locator), reason);
+    // The choice of a usage or a hash is a task of its own.
+    if (missingInput(reason) === undefined) blocked.set(locatorName(source.record.locator), reason);
   }
   return blocked;
 }

@@ -10,6 +10,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
+import { isHmacKey } from '../keys/hmac-hash.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
@@ -28,7 +29,7 @@ import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
-import { lateCorrections } from './late-corrections.ts';
+import { asksForAnother, lateCorrections } from './late-corrections.ts';
 import { leftKeysNotice } from './left-keys.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
 import { playbookOf } from './playbook-changes.ts';
@@ -56,6 +57,8 @@ export interface FoundStages {
   readonly manifests: ReadonlyMap<StageName, ListedManifest>;
   /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
   readonly notes: readonly string[];
+  /** The labels of the keys whose CSRs must be written again. */
+  readonly dueRequests: readonly string[];
   /** The tasks that the survey and the ledger let keyferry foresee, for all waves. */
   readonly foreseen: readonly Task[];
 }
@@ -121,9 +124,14 @@ export async function findKeyStages(
       keysWithFiles: options.wave === undefined ? null : chosen.map(({ record }) => record.locator).filter(hasFiles),
     });
   }
+  const replacedPairs = own.filter((key) => hasNewPair(work, key, ledger)).map(({ record }) => record);
+  const job = replacedPairs.length === 0 ? undefined : await import('./due-requests.ts');
+  const requests = await job?.dueRequests(work, replacedPairs, { ledger, listed });
+  // A plan file has its own stages.
+  const stages = options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked });
   return {
-    // A plan file has its own stages.
-    stages: options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked }),
+    stages: [...stages, ...(requests?.stages ?? [])],
+    dueRequests: requests?.labels ?? [],
     blocked,
     unplanned,
     listed,
@@ -136,6 +144,7 @@ export async function findKeyStages(
     }),
     notes: [
       ...cloningNotes(migration, chosen),
+      ...(requests?.notes ?? []),
       ...lateCorrections(work, chosen, { ledger, serial: survey.targets[0]?.description.serial, listed }),
     ],
   };
@@ -177,11 +186,22 @@ function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey):
   return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
 }
 
-/** The survey does not know the list, which can name another successor for a key that has one. */
-function adoptingPlaybook({ record }: SurveyedKey, ledger: Ledger): string | undefined {
+/** The survey does not know the list and the inputs, which can ask for another successor for a key that has one. */
+function playbookForAnother(work: OpenMigration, { record }: SurveyedKey, ledger: Ledger): string | undefined {
   const entry = ledger.find(record);
-  const stage = entry !== undefined && ledger.awaitsAdoption(entry) ? replacingStage(record) : undefined;
+  if (entry === undefined) return undefined;
+  const isWrong = entry.objection?.finding === 'other-hash' || asksForAnother(work, record, entry.successor);
+  const stage =
+    ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined) ? replacingStage(record) : undefined;
   return stage && STAGES[stage].playbook;
+}
+
+/** True for a private key that has its successor, so that no other stage takes it. */
+function hasNewPair(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
+  const { record } = key;
+  if (replacingStage(record) !== 'replace-pairs' || record.versionOf !== undefined) return false;
+  const hasStage = (playbookForAnother(work, key, ledger) ?? playbookFor(work, key)) !== undefined;
+  return !hasStage && ledger.find(record)?.arrival?.kind === 'successor';
 }
 
 function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
@@ -207,7 +227,7 @@ async function keyStages(
 ): Promise<readonly Stage[]> {
   const { migration } = work;
   const groups = groupBy(keys, (key) =>
-    along.has(key.record) ? undefined : (adoptingPlaybook(key, ledger) ?? playbookFor(work, key)),
+    along.has(key.record) ? undefined : (playbookForAnother(work, key, ledger) ?? playbookFor(work, key)),
   );
   const stages: Stage[] = [];
   if (migration.escrow !== undefined) {
@@ -248,7 +268,7 @@ async function keyStages(
 }
 
 function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly KeyRecord[]): string | undefined {
-  if (name === 'move') return ignoredInputsNote(work, playbook) ?? certificatesNote(work, keys);
+  if (name === 'move') return ignoredInputsNote(work, playbook, keys) ?? certificatesNote(work, keys);
   return name === 'replace' ? macNote(keys) : undefined;
 }
 
@@ -259,9 +279,14 @@ const named = (keys: readonly KeyRecord[], noun: string): string =>
 const KMS_KEY_INPUTS = ['multi_region', 'administrators', 'users', 'expires', 'alias_prefix'];
 
 /** A stage gets only the inputs that its playbook declares, and the operator's own playbook may lack some. */
-function ignoredInputsNote(work: OpenMigration, { name, inputs }: Playbook): string | undefined {
+function ignoredInputsNote(
+  work: OpenMigration,
+  { name, inputs }: Playbook,
+  keys: readonly KeyRecord[],
+): string | undefined {
   const given = givenInputs(work);
-  const ignored = KMS_KEY_INPUTS.filter((input) => Object.hasOwn(given, input) && !Object.hasOwn(inputs, input));
+  const relevant = keys.some(isHmacKey) ? [...KMS_KEY_INPUTS, 'hmac_hash'] : KMS_KEY_INPUTS;
+  const ignored = relevant.filter((input) => Object.hasOwn(given, input) && !Object.hasOwn(inputs, input));
   if (ignored.length === 0 || !isKind(work.to, 'kms')) return undefined;
   return `The playbook ${name} does not declare these inputs, so they have no effect on its keys: ${ignored.join(', ')}.`;
 }

@@ -6,6 +6,7 @@
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { isRsaCipher } from '../gate/needs/unlisted-data.ts';
 import { RSA_PADDINGS } from '../gate/samples.ts';
+import { isHashGuessed } from '../keys/hmac-hash.ts';
 import { locatorName, shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
 import { needsTrustStatement } from '../ledger/trust-rule.ts';
@@ -36,6 +37,7 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
     const fate = fateOf(surveyed);
     const [name, entry] = [namedKey(record), ledger.find(record)];
     if (fate === undefined || entry?.arrival !== undefined || migration.choices.whyLeft(name) !== null) continue;
+    const hashes = { listed: migration.choices.listedHashOf(name), input: migration.choices.hmacHash };
     const key = {
       view: viewOf(record),
       entry,
@@ -43,6 +45,7 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
       isCertified: survey.certificates.has(locatorName(record.locator)),
       isTrustAnchor: anchors.has(record),
       lacksPadding: losesPadding && isRsaCipher(record.type, usesIn(record.attributes)),
+      lacksHash: migration.to.adapter === 'kms' && isHashGuessed(record, fate, hashes),
     };
     yield { name, label: shownName(record), hasArrived: false, objection: ONLY_HERE, key };
   }

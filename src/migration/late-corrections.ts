@@ -1,12 +1,18 @@
 /** Names the edits of a migration that have come too late, because `migrate` never changes a key that has arrived. */
+
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { type KeyRecord, labelText, locatorName, shownName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import { rollbacksOf } from '../ledger/way-back.ts';
 import { addTo } from '../lists-by-key.ts';
 import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
-import { givenInputs, type Work } from './stage.ts';
+import { replacingStageOf } from '../playbook/stages.ts';
+import { LASTING_INPUTS } from './lasting-inputs.ts';
+import type { OpenMigration } from './progress.ts';
+import { givenInputs } from './stage.ts';
+import type { SurveyedKey } from './survey/survey.ts';
 
 interface Arrivals {
   readonly ledger: Ledger;
@@ -15,31 +21,76 @@ interface Arrivals {
   readonly listed: ReadonlyMap<string, Listing> | null;
 }
 
-/** Returns one sentence for the labels, and one for each input. */
+interface LateKey {
+  readonly name: string;
+  readonly arrival: Arrival;
+  /** A sentence about changing the key where it is. */
+  readonly way?: string | undefined;
+}
+
+/** Returns one note for the labels, and one for each input. */
 export function lateCorrections(
-  work: Work,
-  keys: readonly { readonly record: KeyRecord }[],
+  work: OpenMigration,
+  keys: readonly SurveyedKey[],
   { ledger, serial, listed }: Arrivals,
 ): readonly string[] {
   const inputs = givenInputs(work);
-  const namesByDifference = new Map<string, string[]>();
-  for (const { record } of keys) {
+  const namesByDifference = new Map<string, LateKey[]>();
+  for (const { record, to, by } of keys) {
     if (record.class === 'public' || record.versionOf !== undefined) continue;
     const arrival = ledger.find(record)?.arrival;
     if (arrival === undefined || arrival.locator.serial !== serial) continue;
+    // The note is shown after the runs, when a successor that was deleted or given up has made way for the right one.
+    const isGone = to === undefined || replacingStageOf(by) !== undefined;
+    if (arrival.kind === 'successor' && (isGone || asksForAnother(work, record, arrival))) continue;
     const label = givenLabel(arrival, record);
     const listing = listed?.get(locatorName(record.locator));
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
     if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))
-      addTo(namesByDifference, 'another label than the list has now', label);
-    for (const difference of changedInputs(arrival, inputs))
-      addTo(namesByDifference, difference, label || shownName(record));
+      addTo(namesByDifference, 'another label than the list has now', {
+        name: label,
+        arrival,
+        way: work.to.adapter === 'kms' ? LASTING_INPUTS.alias_prefix?.way : undefined,
+      });
+    for (const { difference, way } of changedInputs(arrival, record, inputs))
+      addTo(namesByDifference, difference, { name: label || shownName(record), arrival, way });
   }
-  return [...namesByDifference].map(
-    ([difference, names]) =>
-      `${counted(names.length, 'key')} (${firstNames(names, 3)}) arrived on ${work.migration.to} with ${difference}. migrate does not change a key that has arrived.`,
-  );
+  return [...namesByDifference].map(([difference, late]) => {
+    const names = late.map(({ name }) => name);
+    const which = `${counted(names.length, 'key')} (${firstNames(names, 3)})`;
+    return `${which} arrived on ${work.migration.to} with ${difference}. migrate does not change a key that has arrived. ${late[0]?.way ?? waysToOthers(work, late)}`;
+  });
+}
+
+/** A rollback deletes copies, but never a successor. */
+function waysToOthers({ to }: OpenMigration, late: readonly LateKey[]): string {
+  const copies = late.filter(({ arrival }) => arrival.kind !== 'successor');
+  const runs = [...new Set(copies.flatMap(({ arrival }) => arrival.by.run ?? []))].sort().reverse();
+  const ways: string[] = [];
+  if (copies.length < late.length) {
+    const [removal, option] =
+      to.adapter === 'kms'
+        ? ['tag it with keyferry:given-up', ' with -i replace_alias=true']
+        : ['delete it with the tools of the device', ''];
+    ways.push(
+      `If no application and no data needs such a successor yet, ${removal}, move its CSR and public key away if it has such files, and repeat migrate${option}.`,
+    );
+  }
+  if (runs.length > 0)
+    ways.push(
+      `If no application uses any copy of the same run yet, delete them all, and then repeat migrate: ${rollbacksOf(runs)}`,
+    );
+  return ways.join(' ');
+}
+
+/**
+ * True if the operator follows the advice for a successor in AWS KMS. A key that is given up still exists there, so the
+ * survey sees nothing to do. The plan generates another successor only if the first one has the tag.
+ */
+export function asksForAnother(work: OpenMigration, key: KeyRecord, successor: Arrival | undefined): boolean {
+  if (successor === undefined || work.to.adapter !== 'kms' || work.options.input.replace_alias !== 'true') return false;
+  return [...changedInputs(successor, key, givenInputs(work))].some(({ way }) => way === undefined);
 }
 
 /** Returns the label that a run has given to the new key, or null if that is unknown. */
@@ -58,14 +109,14 @@ function fitsLabel(actual: string, listed: string): boolean {
 }
 
 /** An input that is absent now is no correction, because an earlier command may have got it with `-i`. */
-function changedInputs({ by }: Arrival, inputs: Readonly<Record<string, string>>): readonly string[] {
-  const differences: string[] = [];
-  for (const [name, used] of Object.entries(by.lastingInputs ?? {})) {
-    const wanted = inputs[name];
-    // With `expires: keep`, an existing key keeps its expiry, and a new key never expires.
-    if (wanted === undefined || wanted === 'keep') continue;
-    const effective = used === 'keep' ? 'never' : used;
-    if (wanted !== effective) differences.push(`${name}: ${effective}, but that input is ${wanted} now`);
+function* changedInputs({ by }: Arrival, key: KeyRecord, inputs: Readonly<Record<string, string>>) {
+  for (const [name, wanted] of Object.entries(inputs)) {
+    const [input, value] = [LASTING_INPUTS[name], by.inputs?.[name]];
+    if (input === undefined || value === undefined || wanted === input.indifferent) continue;
+    // With `expires: keep`, a new key never expires.
+    const used = name === 'expires' && value === 'keep' ? 'never' : value;
+    const { effect = String, way } = input;
+    if (effect(wanted, key) !== effect(used, key))
+      yield { difference: `${name}: ${used || '""'}, but that input is ${wanted || '""'} now`, way };
   }
-  return differences;
 }

@@ -80,7 +80,17 @@ function foreseenBy(
     (kind === 'plaintext' && given.allowPlaintext) ||
     ((kind === 'file-cut-over' || kind === 'cut-over') && given.cutOver);
   const isAdopted = ({ kind, count }: Task): boolean => kind === 'rollover' && count <= stageTasks.adopting;
-  const ofSurvey = found.foreseen.filter((task) => !isGiven(task) && !isAdopted(task));
+  // A key that is blocked until its hash is named gets no guessed one.
+  const unnamed = stageTasks.inputs.find(({ kind }) => kind === 'hash')?.count ?? 0;
+  const isNeverGuessed = ({ kind, count }: Task): boolean => kind === 'guessed-hash' && count <= unnamed;
+  // A stage may be about to create the key with the right hash. The check after it reports what is left.
+  const isCreating = planned.documents.some(
+    ({ stage, summary }) => ['move', 'replace'].includes(stage) && summary.move > 0,
+  );
+  const isBeingCorrected = ({ kind }: Task): boolean => kind === 'other-hash' && isCreating;
+  const ofSurvey = found.foreseen.filter(
+    (task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)),
+  );
   const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.documents, given)];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);

@@ -6,6 +6,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../keys/certificate-changes.ts';
 import { keptName } from '../keys/compact-record.ts';
+import { requireKnownHash } from '../keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
 import { listedName } from '../plan/selection/listed-keys.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
@@ -57,6 +58,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
   const given = Object.keys(givenInputs(work));
   requireKnownChanges(givenInputs(work));
+  requireKnownHash(givenInputs(work));
+  await requireKnownOmissions(givenInputs(work));
   // The migration reads these inputs itself, even if none of its playbooks declares them.
   const known = new Set<string>(['allow_changed', 'without_certificates']);
   const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
@@ -100,6 +103,14 @@ function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {
   throw new KeyferryError('input-invalid', `allow_changed has no difference ${unknown}; nothing was done.`, {
     hint: `Choose among: ${CHANGE_NAMES.join(', ')}. To accept one issuer, write issuer: and its common name.`,
   });
+}
+
+async function requireKnownOmissions({ csr_without: text }: Readonly<Record<string, string>>): Promise<void> {
+  if (text === undefined) return;
+  const { OMITTABLE, omissionProblem } = await import('../device/certificate-files.ts');
+  const problem = omissionProblem(text);
+  if (problem !== null)
+    throw new KeyferryError('input-invalid', `${problem}; nothing was done.`, { hint: `Choose among: ${OMITTABLE}.` });
 }
 
 type WrittenFiles = Readonly<Record<'requests' | 'publicKeyFiles', string[]>>;

@@ -1,22 +1,14 @@
 /** Turns the objects that the last check of `migrate` still needs into the tasks for which the command waits. */
 
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { canCopyObjects } from '../device/migration-abilities.ts';
-import { quoted } from '../encoding/shell-word.ts';
 import { firstNames } from '../encoding/wording.ts';
-import { labelText, locatorName, shownName } from '../keys/key-record.ts';
-import { otherRequestNames } from '../keys/request-names.ts';
-import type { KeyView } from '../ledger/entry.ts';
+import { locatorName } from '../keys/key-record.ts';
 import { NO_CERTIFICATE } from '../plan/selection/stage-files.ts';
-import { keyFileName } from '../playbook/plain-label.ts';
-import { STAGES } from '../playbook/stages.ts';
 import { unlistedTasks } from '../standing/command-tasks.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject, nameOfObject } from '../standing/open-objects.ts';
 import { openWorkOf } from '../standing/open-work.ts';
-import { here } from '../standing/task-words.ts';
 import { mergeTasks, type Task, type TaskKind } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import type { FoundStages } from './find-stages.ts';
@@ -25,7 +17,7 @@ import { awaitsRecipient, type GivenConsents, type PlannedStages } from './plann
 import type { OpenMigration } from './progress.ts';
 import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
 
-interface Attempt extends Pick<FoundStages, 'listed' | 'versions'> {
+interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests'> {
   readonly planned: PlannedStages;
   readonly stageTasks: StageTasks;
   readonly given: GivenConsents;
@@ -63,7 +55,11 @@ export class RemainingWork {
     this.#planned = [...stageTasks.inputs, ...options];
     this.#lacksOption = options.length > 0 || planned.documents.some(awaitsRecipient);
     this.#remarks = {
-      certificates: [...ignoredFiles(planned), ...waitingMessages(planned)],
+      certificates: [
+        ...ignoredFiles(planned),
+        ...waitingMessages(planned),
+        ...unwrittenRequests(work, attempt.dueRequests),
+      ],
       decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
     };
   }
@@ -71,10 +67,9 @@ export class RemainingWork {
   tasksIn(context: Context): readonly Task[] {
     const objects = this.#own.map(({ object, obstacle }) => ({ ...checkedObject(object, context.ledger), obstacle }));
     const { tasks } = openWorkOf(objects, { ...context, attempt: { lacksOption: this.#lacksOption } });
-    const lost = lostRequests(this.#work, this.#own, context);
     return mergeTasks(tasks, [...this.#planned, ...this.#unlisted(context)]).map((task) => ({
       ...task,
-      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? []), ...(task.kind === 'certificates' ? lost : [])],
+      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? [])],
     }));
   }
 
@@ -118,43 +113,10 @@ function ignoredFiles({ documents }: PlannedStages): readonly string[] {
   return skipped === undefined ? [] : [`These files there are no certificates: ${skipped.examples.join(', ')}.`];
 }
 
-/**
- * Names the command that writes a missing CSR again. `migrate` does not write it unasked, because people also move the
- * file to their CA, and a run may need signatures.
- */
-function lostRequests(
-  { migration }: OpenMigration,
-  objects: readonly OwnObject[],
-  { ledger, migration: { choices } }: Context,
-): readonly string[] {
-  const { requests, from, to } = migration;
-  const lost: KeyView[] = [];
-  for (const { object } of objects) {
-    if (!('key' in object) || object.result.finding !== 'uncertified' || object.result.changed !== undefined) continue;
-    const { locator } = object.key;
-    const listed = choices.newNameOf(locator);
-    const successor = ledger.find(object.key)?.successor?.locator ?? locator;
-    // A key service changes the name of a successor, and the file has the name that the plan has given it.
-    const isAdopted = choices.namedSuccessorOf(locator) !== undefined;
-    const label = (isAdopted ? undefined : listed?.label) ?? labelText((isAdopted ? successor : locator).label) ?? '';
-    const ids = [listed?.id ?? locator.id, successor.id];
-    const key = { label, id: locator.id, certificateLabel: object.key.certificateLabel };
-    const names = [undefined, ...ids].map((id) => `${keyFileName(key, id)}.csr`);
-    if (label === '') names.push(...otherRequestNames([locator.id, ...ids]));
-    if (!names.some((name) => existsSync(join(requests, name)))) lost.push(object.key);
-  }
-  const first = lost[0]?.locator.label;
-  if (first === undefined) return [];
-  const run = `keyferry run ${STAGES['replace-pairs'].playbook} --device source=${from} --device target=${to}`;
-  const folder = `-i ${quoted(`folder=${here(requests)}`)}`;
-  // An empty prefix would select all key pairs.
-  const command =
-    first === ''
-      ? `${run} ${folder} --keys LIST, where LIST has the id of the key`
-      : `${run} -i ${quoted(`prefix=${labelText(first) ?? first}`)} ${folder}`;
-  return [
-    `The folder ${here(requests)} has no CSR for ${firstNames(lost.map(shownName), 3)}. To write a lost CSR again, run: ${command}`,
-  ];
+/** A plan file does only what it has promised. */
+function unwrittenRequests({ options, requests }: OpenMigration, labels: readonly string[]): readonly string[] {
+  if (options.plan === undefined || labels.length === 0 || requests.length > 0) return [];
+  return [`The CSR for ${firstNames(labels, 3)} is missing or outdated. A new plan writes it again.`];
 }
 
 function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObject[]): readonly string[] {

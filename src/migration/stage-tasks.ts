@@ -1,7 +1,7 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
 import { locatorName, shownName } from '../keys/key-record.ts';
 import { isLostUse } from '../plan/forecast/highlights.ts';
-import { lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
+import { lacksHash, lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
@@ -37,12 +37,12 @@ export class StageTasks {
 
   #addBlocked({ source, reason }: PlanItem): void {
     if (source.kind !== 'key' || reason === null) return;
-    const usages = usagesToChoose(reason);
-    if (usages === undefined && !lacksSubject(reason)) return;
-    for (const usage of usages ?? []) this.#usages.add(usage);
+    const input = missingInput(reason);
+    if (input === undefined) return;
+    for (const usage of usagesToChoose(reason) ?? []) this.#usages.add(usage);
     const name = namedKey(source.record);
     const object = { name, label: shownName(source.record), hasArrived: false };
-    this.#blocked.set(locatorName(name), { input: usages === undefined ? 'subject' : 'usage', object });
+    this.#blocked.set(locatorName(name), { input, object });
   }
 
   /** Returns the input for which the key with this `locatorName` is blocked. */
@@ -58,6 +58,13 @@ export class StageTasks {
   get futureLosses(): readonly Task[] {
     return lossTasks(this.#weakened, [...this.#lost]);
   }
+}
+
+/** Returns the input for which a plan has blocked a key with this reason. */
+export function missingInput(reason: string): BlockedKey['input'] | undefined {
+  if (usagesToChoose(reason) !== undefined) return 'usage';
+  if (lacksHash(reason)) return 'hash';
+  return lacksSubject(reason) ? 'subject' : undefined;
 }
 
 const isAdopting = ({ action, source }: PlanItem): boolean =>

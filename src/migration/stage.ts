@@ -89,6 +89,8 @@ export const givenInputs = ({
   ...options.input,
 });
 
+const onlyWritesRequests = ({ input }: Pick<Stage, 'input'>): boolean => input?.rewrite_csr === 'true';
+
 async function optionsFor(work: Work, { name, playbook, input, pinned, device = work.migration.to }: Stage) {
   const { migration, options } = work;
   const keysRole = playbook.over?.kind === 'keys' ? playbook.over.from : 'source';
@@ -107,7 +109,8 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     ),
     input: Object.fromEntries(given),
     migration: `${migration.migration}/${name}`,
-    typedInputs: Object.keys(options.input),
+    // A stage that writes CSRs again has the inputs of an earlier run, which the file need not have any more.
+    typedInputs: Object.keys({ ...options.input, ...(onlyWritesRequests({ input }) && input) }),
     pin: pinned && withFolder(pinned.pin, input?.folder),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
@@ -243,7 +246,7 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
     }));
 
 export function stageDocument(
-  { name, note, device, pinned, approvedStep, listsKeys }: Omit<Stage, 'playbook'>,
+  { name, note, device, pinned, approvedStep, listsKeys, input }: Omit<Stage, 'playbook'>,
   { head, items }: Plan,
 ): StageDocument {
   const gone = (pinned?.pin.missingFrom(items) ?? []).map((item) => ({
@@ -266,7 +269,7 @@ export function stageDocument(
     playbook: head.playbook,
     ...(device === undefined ? {} : { device }),
     noun,
-    will: workOf(head).verbs.will,
+    will: onlyWritesRequests({ input }) ? 'get a new CSR' : workOf(head).verbs.will,
     summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
     renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
     mechanisms: head.mechanisms ?? {},

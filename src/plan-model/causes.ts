@@ -99,6 +99,9 @@ export const lacksSubject = (reason: string): boolean =>
 export const usagesToChoose = (reason: string): readonly string[] | undefined =>
   /a KMS key has one usage: say with usage: whether it is for (\w+(?: or \w+)*)/.exec(reason)?.[1]?.split(' or ');
 
+/** True if a plan blocks an HMAC key until somebody names its hash. */
+export const lacksHash = (reason: string): boolean => reason.includes('no HMAC spec follows from a secret of');
+
 /** True if a check has found a statement about trust whose name fits several keys, or that was about other keys. */
 export const isVoidTrust = (reason: string): boolean =>
   /about trust (fits several keys|was made for another key)/.test(reason);

@@ -1,4 +1,5 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
+import { readHash } from '../keys/hmac-hash.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../keys/key-record.ts';
 import { whyNoStatement } from '../keys/statement.ts';
@@ -77,6 +78,11 @@ export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]succes
 /** Returns the label or id of the key on the new device that an application has generated in the place of this one. */
 export const namedSuccessorIn = ({ columns = {} }: Listing = {}): string | undefined =>
   Object.entries(columns).find(([title]) => isSuccessorColumn(title))?.[1];
+
+export const isHashColumn = (title: string): boolean => /^hmac[\s_-]*hash$/i.test(title);
+
+export const listedHashIn = ({ columns }: Listing): string | undefined =>
+  columns && readHash(Object.entries(columns).find(([title]) => isHashColumn(title))?.[1]);
 
 function statementUnder(
   { columns = {} }: Listing,

@@ -1,5 +1,6 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
 
+import { hashOfSource } from '../keys/hmac-hash.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../keys/key-record.ts';
 import { hasFixedUses } from '../keys/working-key.ts';
 import type { KeyScope } from './model.ts';
@@ -9,6 +10,7 @@ import { keyFileName, plainLabel } from './plain-label.ts';
 export interface PlannedKey {
   readonly mechanism?: string | undefined;
   readonly newName?: NewName | undefined;
+  readonly listedHash?: string | undefined;
 }
 
 /** Converts an inventory record to the fields that expressions use. `ref` is the value of `${{ key }}`. */
@@ -16,7 +18,7 @@ export function keyScope(record: KeyRecord, ref: unknown, planned: PlannedKey = 
   return new RecordScope(record, ref, planned);
 }
 
-type Field = (record: KeyRecord, newName: NewName | undefined) => string | number | boolean;
+type Field = (record: KeyRecord, newName: NewName | undefined, listedHash?: string) => string | number | boolean;
 
 const newLabelOf = ({ label }: KeyRecord, newName: NewName | undefined): string => newName?.label ?? label;
 
@@ -41,6 +43,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   bits: ({ bits }) => bits,
   curve: ({ curve }) => curve ?? '',
   algorithm: ({ algorithm }) => algorithm ?? '',
+  hmac_hash: (record, _newName, listedHash) => listedHash ?? hashOfSource(record) ?? '',
   kcv: ({ kcv }) => kcv ?? '',
   may_leave: ({ exportable }) => exportable,
   has_fixed_uses: hasFixedUses,
@@ -57,15 +60,17 @@ class RecordScope implements KeyScope {
   readonly mechanism: string | undefined;
   readonly #record: KeyRecord;
   readonly #newName: NewName | undefined;
+  readonly #listedHash: string | undefined;
 
-  constructor(record: KeyRecord, ref: unknown, { mechanism, newName }: PlannedKey) {
+  constructor(record: KeyRecord, ref: unknown, { mechanism, newName, listedHash }: PlannedKey) {
     this.#record = record;
     this.ref = ref;
     this.mechanism = mechanism;
     this.#newName = newName;
+    this.#listedHash = listedHash;
   }
 
   field(name: string): string | number | boolean | undefined {
-    return FIELDS[name]?.(this.#record, this.#newName);
+    return FIELDS[name]?.(this.#record, this.#newName, this.#listedHash);
   }
 }

@@ -124,6 +124,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '7b6d358b93d0edd10a05b988a086df10',
     '67bb1e3859e28be36e1a478538e12be8',
     'c2f7748fb356ba00bae31a190ab07e68',
+    '6b21df3575d554c58ce2e8a82c52098e',
   ],
   'hsm-to-hsm': [
     '201f5d79ae3f1c49194e44e1fe71dc93',

@@ -144,6 +144,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   bits: 'int',
   curve: 'string',
   algorithm: 'string',
+  hmac_hash: 'string',
   may_leave: 'bool',
   is_login: 'bool',
   is_later_version: 'bool',

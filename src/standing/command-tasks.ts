@@ -18,13 +18,17 @@ export const lossTasks = (count: number, lostUses: readonly string[]): readonly 
   lostUses.length === 0 ? [] : [newTask('uses', { isDue: false, count, values: lostUses })];
 
 export interface BlockedKey {
-  readonly input: 'subject' | 'usage';
+  readonly input: 'subject' | 'usage' | 'hash';
   readonly object: TaskObject;
 }
 
 export function inputTasks(blocked: readonly BlockedKey[], usages: readonly string[]): readonly Task[] {
   const lacking = (kind: TaskKind) => blocked.filter(({ input }) => input === kind).map(({ object }) => object);
-  return [...tasksFor('subject', lacking('subject')), ...tasksFor('usage', lacking('usage'), { values: usages })];
+  return [
+    ...tasksFor('subject', lacking('subject')),
+    ...tasksFor('usage', lacking('usage'), { values: usages }),
+    ...tasksFor('hash', lacking('hash')),
+  ];
 }
 
 /** Has one entry for each stage that waits for a consent. */
@@ -81,7 +85,14 @@ export function missedStepTasks(step: number, behind: readonly KeyView[]): reado
 }
 
 /** `retire` itself waits for these tasks, because no run of `migrate` can settle them. */
-const OWN_WAITS: readonly TaskKind[] = ['way-back', 'uses', 'changed-certificates', 'trust'];
+const OWN_WAITS: readonly TaskKind[] = [
+  'way-back',
+  'other-hash',
+  'guessed-hash',
+  'uses',
+  'changed-certificates',
+  'trust',
+];
 
 export function notRetiredTasks(objects: readonly OpenObject[], context: Context): readonly Task[] {
   if (objects.length === 0) return [];

@@ -85,6 +85,8 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
     case 'uses':
       if (objection.lost === undefined) return 'decision';
       return !isTried && objection.lost.every((use) => choices.allowedLosses?.includes(use)) ? 'compare' : 'uses';
+    case 'guessed-hash':
+      return !isTried && (choices.listedHashOf(object.name) ?? choices.hmacHash) !== undefined ? 'compare' : task;
     case 'data':
       return object.key === undefined ? 'decision' : taskOfData(object.key, objection, files, context);
     case 'certificates': {
@@ -182,6 +184,7 @@ function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, co
   const { from, to, choices } = migration;
   const { view, entry } = key;
   const later = (kind: TaskKind): Need => ({ kind, isDue: false });
+  if (key.lacksHash) yield later('guessed-hash');
   if (!key.isReplaced) {
     // An exportable copy on the escrow device can read the old data too.
     const lacksReader = readsOnlyOwnFormat(from, to) && choices.escrow === undefined;

@@ -26,6 +26,8 @@ export interface OpenKey {
   readonly isTrustAnchor: boolean;
   /** True if the copy of this RSA key will probably lack a padding. Only a survey foresees that. */
   readonly lacksPadding?: boolean;
+  /** True if AWS KMS will get this HMAC key with a guessed hash. Only a survey foresees that. */
+  readonly lacksHash?: boolean;
 }
 
 export interface OpenObject extends TaskObject {

@@ -1,6 +1,7 @@
 /** Collects the needs of all open objects into the tasks of a migration. */
+import { firstNames } from '../encoding/wording.ts';
 import { type Context, type Need, needsOf } from './object-needs.ts';
-import type { OpenObject } from './open-objects.ts';
+import type { OpenKey, OpenObject } from './open-objects.ts';
 import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
 
 export interface OpenWork {
@@ -67,6 +68,13 @@ const DECISION: Need = { kind: 'decision', isDue: true };
 
 const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
 
+/** A successor in AWS KMS has only the one usage that its run has chosen. */
+function signsRequest({ view, entry }: OpenKey): boolean {
+  if (entry?.hasRequest) return true;
+  const usage = entry?.successor?.by.inputs?.usage;
+  return (entry?.everUses ?? view.uses).includes('sign') && usage !== 'ENCRYPT_DECRYPT' && usage !== 'KEY_AGREEMENT';
+}
+
 class Tally {
   readonly #limit: number;
   readonly #objects: TaskObject[] = [];
@@ -74,6 +82,8 @@ class Tally {
   readonly #lost = new Set<string>();
   /** Maps each combination of differences to the first key whose new certificate has it. */
   readonly #changed = new Map<string, { readonly label: string; readonly reason: string }>();
+  /** The labels of the keys whose successors cannot sign a CSR. */
+  readonly #withoutRequest: string[] = [];
   #count = 0;
   #isDue = false;
   #hasTrustAnchor = false;
@@ -83,10 +93,11 @@ class Tally {
     this.#limit = limit;
   }
 
-  add({ name, label, hasArrived, objection, key }: OpenObject, { isDue, files }: Need): void {
+  add({ name, label, hasArrived, objection, key }: OpenObject, { kind, isDue, files }: Need): void {
     const isTelling = objection !== null && (objection.finding !== 'only-here' || objection.blocked !== undefined);
     if (isTelling && this.#example.reason === '')
       this.#example = { label, reason: objection.blocked ?? objection.reason };
+    if (kind === 'certificates' && key !== undefined && !signsRequest(key)) this.#withoutRequest.push(label);
     this.#count += 1;
     this.#isDue ||= isDue;
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
@@ -114,11 +125,17 @@ class Tally {
 
   taskOf(kind: TaskKind): Task {
     this.#keepFirst();
-    const hasReason = (kind === 'decision' || kind === 'rollover') && this.#example.reason !== '';
+    const hasReason =
+      (kind === 'decision' || kind === 'rollover' || kind === 'other-hash') && this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
     const remarks = hasReason ? [remark] : [];
     if (kind === 'certificates' && this.#hasTrustAnchor) remarks.push(SELF_SIGNED);
+    if (this.#withoutRequest.length > 0)
+      remarks.push(
+        `A key that cannot sign has no CSR, so for ${firstNames(this.#withoutRequest.sort(), 3)}, give your CA the file that ends in .pub.pem, and ask for the names and uses of the old certificate.`,
+      );
     return newTask(kind, {
+      ...(this.#withoutRequest.length === this.#count && { hasNoRequests: true }),
       isDue: this.#isDue,
       count: this.#count,
       objects: this.#objects,

@@ -120,9 +120,12 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
 const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
   entry.hasOtherFormat === true && entry.decision === undefined && ledger.statementOf(entry) === null;
 
-/** A key that is still in use, or lacks only its exportable second copy, has neither failed nor gone missing. */
+/** A key that is still in use, or lacks only a second copy or a confirmed hash, has not failed or gone missing. */
 function isFaulty({ objection }: KeyEntry): boolean {
-  return objection !== undefined && !['in-use', 'escrow-device', 'escrow'].includes(FINDINGS[objection.finding].task);
+  return (
+    objection !== undefined &&
+    !['in-use', 'escrow-device', 'escrow', 'guessed-hash'].includes(FINDINGS[objection.finding].task)
+  );
 }
 
 function placeOf(entry: KeyEntry, arrival: PlacedKey['arrival'], ledger: Ledger): Place {

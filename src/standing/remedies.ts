@@ -46,6 +46,8 @@ function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 
   return { command: `${withWave('migrate', how.wave)} --out FILE`, needsNewPlan: true };
 }
 
+const USUAL_HASHES = ['sha256', 'sha384', 'sha512'];
+
 const ELSEWHERE: Addition = { section: 'inputs', name: 'elsewhere', value: '"nothing else, says NAME"' };
 
 /** A statement is offered only for keys that have arrived, because it cannot be true before. */
@@ -68,6 +70,9 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
       ];
     case 'usage':
       return task.values.map((value) => ({ section: 'inputs', name: 'usage', value, isChoice: true }));
+    case 'hash':
+    case 'guessed-hash':
+      return USUAL_HASHES.map((value) => ({ section: 'inputs', name: 'hmac_hash', value, isChoice: true }));
     case 'uses': {
       const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...task.values])].join(','));
       return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];

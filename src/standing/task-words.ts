@@ -4,6 +4,7 @@ import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
+import { HASH_SETTINGS } from '../keys/hmac-hash.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
 import { returnAdvice } from '../ledger/way-back.ts';
@@ -59,6 +60,11 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
+  hash: (task) =>
+    `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
+  'other-hash': (task, { to }) => `On ${to.name}, the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
+  'guessed-hash': (task, { to }) =>
+    `The hash of ${which(task, 'HMAC key')} on ${to.name} is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
   uses: lostUses,
   signatures: () => '',
   rollover: (task, { to, choices }) =>
@@ -104,6 +110,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
 /** The first plan names each later task in a few words. They follow "the migration will ask for". */
 export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   'escrow-device': 'a second HSM under escrow',
+  'guessed-hash': 'the hash of HMAC keys',
   uses: 'consent to lost uses',
   signatures: 'the signatures of approvers',
   plaintext: '--allow-plaintext',
@@ -153,7 +160,11 @@ function lostUses(task: Task): string {
 
 function certificates(task: Task, migration: FollowedMigration): string {
   const { choices } = migration;
-  return `${needInWords(task, migration)} Have the CSRs in ${here(choices.requests)} signed, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
+  const folder = here(choices.requests);
+  const order = task.hasNoRequests
+    ? `Have the public keys in ${folder} certified`
+    : `Have the CSRs in ${folder} signed`;
+  return `${needInWords(task, migration)} ${order}, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
 }
 
 function oldData(task: Task, migration: FollowedMigration): string {

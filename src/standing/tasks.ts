@@ -25,6 +25,9 @@ const KINDS = {
   'escrow-device': { who: 'operator', wait: 'decision' },
   subject: { who: 'operator', wait: 'decision' },
   usage: { who: 'owners', wait: 'decision' },
+  hash: { who: 'owners', wait: 'decision' },
+  'other-hash': { who: 'operator', wait: 'decision' },
+  'guessed-hash': { who: 'owners', wait: 'decision', isStatement: true },
   uses: { who: 'owners', wait: 'uses', isStatement: true },
   signatures: { who: 'approvers', wait: 'signatures', hasNoCommand: true },
   rollover: { who: 'owners', wait: 'decision' },
@@ -77,6 +80,8 @@ export interface Task {
   readonly amounts: Readonly<Record<string, number>>;
   /** The lost uses for `uses`, the choices for `usage`, and the differences for `changed-certificates`. */
   readonly values: readonly string[];
+  /** For `certificates`: true if none of the successors can sign a CSR. */
+  readonly hasNoRequests?: boolean;
   /** Sentences with details that only the command knows. */
   readonly remarks: readonly string[];
   /** The lines for `migration.yaml` that settle the task. */

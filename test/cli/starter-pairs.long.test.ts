@@ -39,7 +39,7 @@ test('init writes nothing for an unknown pair, or beside another migration.yaml'
   expect(readdirSync(cwd)).toEqual(['migration.yaml']);
 });
 
-test('migrate names the command that writes a lost CSR again', async () => {
+test('migrate writes a lost CSR again, under the new name of its key', async () => {
   const { cwd, keyferry } = emptyFolder();
   await keyferry('init --from pkcs11 --to pkcs11');
   await keyferry('simulator fill source --count 1 --prefix web- --type ec-p256 --nonextractable-share 1');
@@ -47,12 +47,10 @@ test('migrate names the command that writes a lost CSR again', async () => {
   writeFileSync(join(cwd, 'migration.yaml'), 'keys: keys.csv\ninputs: { extractable: true, curve: P-384 }\n', {
     flag: 'a',
   });
-  expect((await keyferry('migrate --yes')).stdout).not.toContain('lost CSR');
+  expect((await keyferry('migrate --yes')).stdout).not.toContain('get a new CSR');
   const request = join(cwd, 'requests', 'shop.csr');
   rmSync(request);
-  const [, command] = /lost CSR again, run: keyferry (.*)/.exec((await keyferry('migrate --yes')).stdout) ?? [];
-  const again = await keyferry(`${command} --yes`);
-  expect(again.code, again.stdout + again.stderr).toBe(0);
+  expect((await keyferry('migrate --yes')).stdout).toContain('CSR written: requests/shop.csr');
   expect(existsSync(request)).toBe(true);
   expect((await keyferry('keys target')).stdout.match(/ private /g)).toHaveLength(1);
 });

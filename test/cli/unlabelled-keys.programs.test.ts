@@ -66,7 +66,7 @@ test('the CSR that an earlier release has written is neither lost nor written ag
   await fixture.keyferry('migrate', '--yes');
   renameSync(join(fixture.dir, 'requests/payroll.csr'), join(fixture.dir, 'requests/.csr'));
   renameSync(join(fixture.dir, 'requests/billing.csr'), join(fixture.dir, 'requests/-0b.csr'));
-  expect((await fixture.keyferry('migrate', '--yes')).stdout).not.toContain('lost CSR');
+  expect((await fixture.keyferry('migrate', '--yes')).stdout).not.toContain('CSR written');
   // The missing public keys make the run do its steps for both keys.
   for (const name of ['payroll', 'billing']) rmSync(join(fixture.dir, `requests/${name}.pub.pem`));
   await fixture.json(0, 'run', 'replace-signing-keys', '--yes', '-i', 'prefix=', '-i', 'folder=requests');

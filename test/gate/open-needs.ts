@@ -7,6 +7,7 @@ import type { NeedName } from '../../src/gate/needs.ts';
 import type { QuestionKind } from '../../src/gate/questions.ts';
 import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
 import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
+import { withHmacKeys } from '../support/kms/hmac-keys.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
@@ -137,6 +138,14 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     arrival: 'service-copy',
     says: /may need it again/,
     blocks: [...CLAIMED, ...BARE, ...PLANNED],
+  },
+  {
+    need: 'hash',
+    name: 'nobody has named the hash of its successor in AWS KMS',
+    prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 64, isExportable: false }])),
+    arrival: 'successor',
+    says: /computes only HMACs with SHA-512, and nobody has confirmed/,
+    blocks: CLAIMED,
   },
   {
     need: 'key',

@@ -11,6 +11,8 @@ export interface Entry {
   /** Only for secret keys. `other`: `algorithm` has the name that the file gives it. */
   readonly secretType?: 'aes' | 'des3' | 'generic-secret' | 'other';
   readonly algorithm?: string;
+  /** Set if the file names the hash of an HMAC key. */
+  readonly hmacHash?: string | undefined;
   /** Absent if the file does not restrict the key. */
   readonly uses?: readonly Usage[] | undefined;
   /** A sentence for the plan. */

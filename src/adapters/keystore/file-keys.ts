@@ -33,7 +33,7 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
   const labels = new Set<string>();
   const firstLabels = new Map<string, string>();
   return entries.map((entry) => {
-    const { alias, material } = entry;
+    const { alias, material, hmacHash } = entry;
     const name = readable(alias || parse(path).name);
     let label = name;
     // A label that keyferry chooses must not take the alias of a later entry.
@@ -50,7 +50,15 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
         ? entry.note
         : `it is the same key as "${twin}", so both have one id and share one certificate; if applications need both labels, give this one a new-id in a list of keys`;
     const attributes = { ...usageFor(kind, uses, entry.uses), extractable: true };
-    return { ...kind, label, id, material, note, attributes };
+    return {
+      ...kind,
+      label,
+      id,
+      material,
+      note,
+      attributes,
+      ...(hmacHash !== undefined && { declared: { hmacHash } }),
+    };
   });
 }
 

@@ -1,5 +1,7 @@
 /** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
+
 import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
+import { readHash } from '../../keys/hmac-hash.ts';
 import type { Usage } from '../../keys/key-record.ts';
 import { SECRET_BYTES } from '../../keys/key-types.ts';
 import {
@@ -106,6 +108,7 @@ function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'al
   const isAes =
     statedBits !== undefined ||
     (SECRET_BYTES.aes.includes(length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
+  if (!isAes) return { material, secretType: 'generic-secret', hmacHash: readHash(alg) };
   const note = 'its JWK names no use, so it counts as an AES key; for an HMAC key, add "alg": "HS256" to the JWK';
-  return { material, secretType: isAes ? 'aes' : 'generic-secret', note: isAes && !uses ? note : undefined };
+  return { material, secretType: 'aes', note: uses ? undefined : note };
 }

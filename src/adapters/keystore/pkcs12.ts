@@ -120,10 +120,11 @@ function bagsOf(safeContents: Ber, isEncrypted: boolean, schemes: PasswordScheme
 }
 
 /** `info` has the form of PKCS#8, with the raw key in place of a private key. */
-function secretOf(info: Ber): Pick<Entry, 'material' | 'secretType' | 'algorithm'> {
+function secretOf(info: Ber): Pick<Entry, 'material' | 'secretType' | 'algorithm' | 'hmacHash'> {
   const { oid } = info.at(1, 0);
   const material = wiping(info.at(2).bytes, (bytes) => createSecretKey(bytes));
   if (AES.test(oid)) return { material, secretType: 'aes' };
   if (TRIPLE_DES.includes(oid)) return { material, secretType: 'des3' };
-  return oid in HMACS ? { material, secretType: 'generic-secret' } : { material, secretType: 'other', algorithm: oid };
+  if (oid in HMACS) return { material, secretType: 'generic-secret', hmacHash: HMACS[oid] };
+  return { material, secretType: 'other', algorithm: oid };
 }

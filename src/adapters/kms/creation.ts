@@ -3,10 +3,12 @@
 import { isLater } from '../../device/kit/check-arguments.ts';
 import { partitionOf } from '../../encoding/aws-partitions.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type KeyRef, labelText } from '../../keys/key-record.ts';
+import { KMS_HASHES } from '../../keys/hmac-hash.ts';
+import { labelText } from '../../keys/key-record.ts';
 import { ANYTHING, type LastingArgsOf, object, optional } from '../../schema/shape.ts';
 import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './actions/arguments.ts';
 import type { KmsConnection } from './connection.ts';
+import { hmacSpecOfCopy, isHmacSource } from './hmac-keys.ts';
 import { type ImportableSpec, KEY_SPECS, KEY_USAGES, type KeyUsage, usagesOf } from './key-model.ts';
 import { type PolicyPeople, principalProblem, reviewPolicy, wizardPolicy } from './key-policy.ts';
 import { type Tags, tagProblems } from './key-tags.ts';
@@ -44,6 +46,12 @@ export const CREATION_INPUT = object({
     kind: 'enum',
     values: ['none', ...KEY_USAGES],
     description: 'Key usage for source keys with several uses or with unknown use. none: the plan blocks such keys',
+  }),
+  'hmac-hash': optional({
+    kind: 'enum',
+    values: ['none', ...KMS_HASHES],
+    description:
+      'The hash of an HMAC key, if neither its source nor its row in a list names one. none: its length decides',
   }),
   label: optional(text('Label. Default: the label of the source key')),
   description: optional(text('Description. Default: the label')),
@@ -94,9 +102,9 @@ export function creationProblems(
   }
 }
 
-/** False in a plan if `like`, `spec` or `usage` comes from a step that has not run yet. */
+/** False in a plan if `like`, `spec`, `usage` or `hmac-hash` comes from a step that has not run yet. */
 export const isCreationKnown = (args: CreationArguments): boolean =>
-  !['like', 'spec', 'usage'].some((name) => isLater(args, name));
+  !['like', 'spec', 'usage', 'hmac-hash'].some((name) => isLater(args, name));
 
 /** The input of CreateKey, without tags. */
 export function keyPlan(creation: Creation): Input<'CreateKey'> {
@@ -113,15 +121,13 @@ export function keyPlan(creation: Creation): Input<'CreateKey'> {
 
 const LONGEST_DESCRIPTION = 8192;
 
-function specOf(
-  spec: ImportableSpec | undefined,
-  source: KeyRef | undefined,
+export function specOf(
+  { spec, like: source, 'hmac-hash': hash }: Pick<CreationArguments, 'spec' | 'like' | 'hmac-hash'>,
   region: string,
 ): Derivation<ImportableSpec> {
   if (spec === undefined) {
-    return source === undefined
-      ? noValue('say with spec: or like: what kind of key to create')
-      : specForSource(source, region);
+    if (source === undefined) return noValue('say with spec: or like: what kind of key to create');
+    return isHmacSource(source) ? hmacSpecOfCopy(source, hash, region) : specForSource(source, region);
   }
   const mismatch = source === undefined ? null : specMismatch(spec, source, region);
   return mismatch === null ? derive(spec) : noValue(mismatch);
@@ -192,7 +198,7 @@ function read(kms: KmsConnection, args: CreationArguments): Reading {
     if (derived.note !== null) notes.push(derived.note);
     return derived.value;
   };
-  const spec = collect(specOf(args.spec, like, kms.region));
+  const spec = collect(specOf(args, kms.region));
   const usage = spec === null ? null : collect(usageOf(args, spec));
   const description = args.description ?? args.label ?? labelText(like?.locator.label ?? '') ?? '';
   if (description.length > LONGEST_DESCRIPTION)

@@ -2,11 +2,13 @@
  * Fingerprints of KMS keys. HMAC_256 keys compute the HMAC-SHA-256 of the probe message, and asymmetric keys have a
  * public key. Symmetric keys have no fingerprint, because their ciphertext is opaque and bound to the KMS key.
  */
+
 import { createPublicKey } from 'node:crypto';
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { type Fingerprint, type FingerprintMethod, fingerprintOf, PROBE_MESSAGE } from '../../keys/fingerprint.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
+import { isPendingDeletion } from './key-model.ts';
 
 export const FINGERPRINTS = ['mac', 'public-key'] as const satisfies readonly FingerprintMethod[];
 
@@ -49,6 +51,8 @@ export async function fingerprintKey(
   salt: Uint8Array,
   methods: readonly FingerprintMethod[],
 ): Promise<Fingerprint | null> {
+  // Such a key answers like one that is not ready yet, for which the calls below would wait.
+  if (isPendingDeletion(metadata)) return null;
   const KeyId = metadata.KeyId ?? '';
   const what = `fingerprint the key ${KeyId}`;
   for (const method of methods) {

@@ -1,5 +1,7 @@
 /** The ImportKeyMaterial call that all import actions share, and the checks before it. */
+
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import { hasHmacType } from '../../keys/allowed-losses.ts';
 import type { ImportParameters } from '../../keys/import-parameters.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import type { WrappedKey } from '../../keys/wrapped-key.ts';
@@ -44,7 +46,8 @@ export function checkImport(kms: KmsConnection, { ref, parameters, wrapped }: Im
 
 function payloadProblem({ locator }: KeyRef, { payload }: WrappedKey, region: string): string | null {
   if (payload === null) return null;
-  if (payload.class !== locator.class || payload.type !== locator.type) {
+  const type = hasHmacType(payload) ? 'generic-secret' : payload.type;
+  if (payload.class !== locator.class || type !== locator.type) {
     return `a wrapped ${payload.class} key of type ${payload.type} cannot become a ${locator.class} key of type ${locator.type}`;
   }
   const { bits } = specModel('SYMMETRIC_DEFAULT', region);

@@ -225,6 +225,7 @@ export function recordOf(serial: string, metadata: KeyMetadata, tags: Tags): Key
     type: locator.type,
     bits: modelOf(metadata).bits,
     ...(locator.type === 'other' ? { algorithm: algorithmOf(metadata.KeySpec) } : {}),
+    ...(locator.type === 'generic-secret' ? { hmacHash: `sha${modelOf(metadata).bits}` } : {}),
     curve,
     kcv: null,
     attributes: attributesOf(metadata),

@@ -7,6 +7,8 @@
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
 import { blockMechanism, type Finding } from '../../device/adapter.ts';
 import { block } from '../../device/kit/action.ts';
+import { hasHmacType } from '../../keys/allowed-losses.ts';
+import { readHash } from '../../keys/hmac-hash.ts';
 import type { ImportParametersFields } from '../../keys/import-parameters.ts';
 import type { KeyRef, NamedCurve } from '../../keys/key-record.ts';
 import { CURVE_BY_BITS } from '../../keys/key-types.ts';
@@ -143,19 +145,13 @@ export interface Derivation<T> {
 export const derive = <T>(value: T, note: string | null = null): Derivation<T> => ({ value, note, problem: null });
 export const noValue = (problem: string): Derivation<never> => ({ value: null, note: null, problem });
 
-const HMAC_BY_BITS: Readonly<Record<number, ImportableSpec>> = {
-  224: 'HMAC_224',
-  256: 'HMAC_256',
-  384: 'HMAC_384',
-  512: 'HMAC_512',
-};
 const RSA_BY_BITS: Readonly<Record<number, ImportableSpec>> = {
   2048: 'RSA_2048',
   3072: 'RSA_3072',
   4096: 'RSA_4096',
 };
 
-/** Returns the KMS key spec that the source key needs in this region. */
+/** Returns the KMS key spec that the source key needs in this region. hmac-keys.ts does that for HMAC keys. */
 export function specForSource(source: KeyRef, region: string): Derivation<ImportableSpec> {
   const { class: keyClass, type } = source.locator;
   const bits = source.record?.bits ?? 0;
@@ -174,13 +170,6 @@ export function specForSource(source: KeyRef, region: string): Derivation<Import
     }
     case 'des3':
       return noValue('triple DES has no counterpart in AWS KMS');
-    case 'generic-secret': {
-      const spec = HMAC_BY_BITS[bits];
-      if (spec === undefined)
-        return noValue(`no HMAC spec follows from a secret of ${bits} bits; say which with spec:`);
-      const note = spec === 'HMAC_256' ? null : `an ${spec} key cannot be compared with its source by a MAC`;
-      return derive(spec, note);
-    }
     case 'rsa': {
       if (isInChina(region)) return noValue(NO_RSA);
       const spec = RSA_BY_BITS[bits];
@@ -195,7 +184,7 @@ export function specForSource(source: KeyRef, region: string): Derivation<Import
       const spec = SPEC_BY_CURVE[curve];
       return spec === undefined ? noValue(`AWS KMS does not import keys on ${curve}`) : derive(spec, note);
     }
-    case 'other':
+    default:
       if (source.record?.algorithm === 'ed25519') return derive('ECC_NIST_EDWARDS25519');
       return noValue(
         source.record?.algorithm === undefined
@@ -208,7 +197,11 @@ export function specForSource(source: KeyRef, region: string): Derivation<Import
 /** Returns null if a KMS key with this spec can hold the source key in this region. */
 export function specMismatch(spec: ImportableSpec, source: KeyRef, region: string): string | null {
   const model = specModel(spec, region);
-  const { class: keyClass, type } = source.locator;
+  const { class: keyClass } = source.locator;
+  const hasTypeOfSpec = hasHmacType(source.record) && readHash(source.record?.algorithm) === readHash(spec);
+  if (hasHmacType(source.record) && !hasTypeOfSpec)
+    return `a key of type ${source.record?.algorithm} cannot become ${spec}`;
+  const type = hasTypeOfSpec ? 'generic-secret' : source.locator.type;
   const bits = source.record?.bits ?? 0;
   if (model.class !== keyClass || model.type !== type) return `a ${keyClass} key of type ${type} cannot become ${spec}`;
   const { curve, algorithm = spec } = source.record ?? {};

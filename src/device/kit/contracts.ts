@@ -247,7 +247,10 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
   ]),
   'key-store': contract('key-store', 'Any device that lists its keys', [EXPORT_CERTIFICATES]),
   'key-generator': contract('key-generator', 'Any device that generates the successors of non-exportable keys', [
-    withOptions(GENERATE_SUCCESSOR, SUCCESSOR_OPTIONS),
+    withOptions(GENERATE_SUCCESSOR, {
+      ...SUCCESSOR_OPTIONS,
+      'hmac-hash': withDefault({ kind: 'string', description: 'Only AWS KMS: the hash of a new HMAC key' }, 'none'),
+    }),
     withOptions(GENERATE_SUCCESSOR_PAIR, {
       ...SUCCESSOR_OPTIONS,
       'usage-if-unclear': withDefault(

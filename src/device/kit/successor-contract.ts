@@ -4,7 +4,7 @@ import { object, optional, path, required, withDefault } from '../../schema/shap
 import { attributes, key, optionalArtifact, optionalKey, permanent } from './arguments.ts';
 import { CREATES_KEY } from './create-object.ts';
 import { allowLost } from './lost-restrictions.ts';
-import { storesCertificateFile, writesFileOfKey } from './predictions.ts';
+import { changes, storesCertificateFile, writesFileOfKey } from './predictions.ts';
 
 export const GENERATE_SUCCESSOR = {
   name: 'generate-successor',
@@ -66,11 +66,16 @@ export const GENERATE_SUCCESSOR_PAIR = {
   role: { kind: 'replace', like: 'like', key: 'private_key' },
 } as const;
 
+const writesRequest: typeof writesFileOfKey = (args, preview) =>
+  args.rewrite === true && preview.isMissing
+    ? [changes('file', args.path, 'Write it again, and keep an earlier CSR in the subfolder replaced')]
+    : writesFileOfKey(args, preview);
+
 export const REQUEST_CERTIFICATE = {
   name: 'request-certificate',
   followsNewName: true,
   summary: 'Write a certificate signing request (CSR), signed by the key inside the device',
-  predict: writesFileOfKey,
+  predict: writesRequest,
   // The device stays as it is. But the request is a lasting result of the run, so the journal says where it is.
   effect: 'change',
   establishes: 'certificate-request',
@@ -93,6 +98,14 @@ export const REQUEST_CERTIFICATE = {
       kind: 'string',
       description:
         'If there is no old certificate: host names, IP addresses, e-mail addresses or URIs, with commas between them',
+    }),
+    without: optional({
+      kind: 'string',
+      description: 'Purposes and extensions that the CSR leaves out, with commas between them: clientAuth, must-staple',
+    }),
+    rewrite: optional({
+      kind: 'boolean',
+      description: 'Replace a CSR of this key that asks for something else, and keep it in the subfolder replaced',
     }),
     label: optional({
       kind: 'string',

@@ -46,6 +46,8 @@ export interface KeyDeclarations {
   readonly versionOf?: string | undefined;
   /** Set for the oldest version of a key that can have several. */
   readonly versions?: Versions | undefined;
+  /** Set for a generic secret that is meant for HMACs with one hash, for example `sha256`. */
+  readonly hmacHash?: string | undefined;
   /** Absent: the key is in none of these states. */
   readonly state?: KeyState | undefined;
   /** In ISO 8601: when a wrapping key expires, or when a scheduled deletion takes place. */

@@ -182,6 +182,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
       ...(unusableState === undefined ? {} : { unusableState }),
       ...(key.declared?.versionOf === undefined ? {} : { versionOf: key.declared.versionOf }),
       ...(key.declared?.versions === undefined ? {} : { versions: key.declared.versions }),
+      ...(key.declared?.hmacHash === undefined ? {} : { hmacHash: key.declared.hmacHash }),
       kcv: null,
       attributes,
       exportable: reason === null,

@@ -7,7 +7,16 @@ import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
 import { type CertificateChange, type ChangeName, namedIssuer } from '../../keys/certificate-changes.ts';
 import { certificateFields } from './certificate-fields.ts';
 import type { RequestedIdentity } from './certificate-request.ts';
-import { COPIED, dottedOid, type Extension, extensionName, hexOf, isForeign, readExtension } from './extensions.ts';
+import {
+  COPIED,
+  dottedOid,
+  type Extension,
+  extensionName,
+  hexOf,
+  isForeign,
+  PURPOSES,
+  readExtension,
+} from './extensions.ts';
 import { alternativeName, type Comparable, distinguishedName } from './names.ts';
 
 export interface Expected extends RequestedIdentity {
@@ -83,16 +92,6 @@ const KEY_USAGES = [
   'encipherOnly',
   'decipherOnly',
 ];
-
-/** RFC 5280 §4.2.1.12. */
-const PURPOSES: Readonly<Record<string, string>> = {
-  '1.3.6.1.5.5.7.3.1': 'serverAuth',
-  '1.3.6.1.5.5.7.3.2': 'clientAuth',
-  '1.3.6.1.5.5.7.3.3': 'codeSigning',
-  '1.3.6.1.5.5.7.3.4': 'emailProtection',
-  '1.3.6.1.5.5.7.3.8': 'timeStamping',
-  '1.3.6.1.5.5.7.3.9': 'OCSPSigning',
-};
 
 function usesIn(extensions: Extensions): readonly Comparable[] {
   const usage = extensions.get(COPIED['key usage']);

@@ -23,6 +23,16 @@ export const COPIED = {
   template: '2b0601040182371507',
 } as const;
 
+/** The names of the purposes in an extended key usage (RFC 5280 §4.2.1.12). */
+export const PURPOSES: Readonly<Record<string, string>> = {
+  '1.3.6.1.5.5.7.3.1': 'serverAuth',
+  '1.3.6.1.5.5.7.3.2': 'clientAuth',
+  '1.3.6.1.5.5.7.3.3': 'codeSigning',
+  '1.3.6.1.5.5.7.3.4': 'emailProtection',
+  '1.3.6.1.5.5.7.3.8': 'timeStamping',
+  '1.3.6.1.5.5.7.3.9': 'OCSPSigning',
+};
+
 /** A new certificate gets its own values for these extensions, so nobody misses them in a CSR. */
 const OF_ISSUER_OR_KEY: readonly string[] = Object.values({
   'subject key identifier': '551d0e',

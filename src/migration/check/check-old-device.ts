@@ -6,6 +6,7 @@ import { keys } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
+import { requireKnownHash } from '../../keys/hmac-hash.ts';
 import { type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { whyNoStatement } from '../../keys/statement.ts';
 import { isCleared } from '../../ledger/findings.ts';
@@ -68,6 +69,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
   requireConsents(options.input);
+  requireKnownHash(options.input);
   const ledger = await ledgerIn(options.home, options);
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
   const list = options.leave ?? migration?.choices?.leave;

@@ -1,7 +1,7 @@
 /** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
 
 import { quantity } from '../../encoding/quantities.ts';
-import { isOfEveryImport, OWN_FORMAT } from '../../keys/differences.ts';
+import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../keys/differences.ts';
 import { KeyNotes } from '../../keys/key-notes.ts';
 import { USAGE_ATTRIBUTES } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
@@ -18,6 +18,8 @@ export const isLostUse = ({ object, attribute, from }: CountedDifference): boole
   object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
 
 const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
+
+const isFixedHash = ({ attribute }: CountedDifference): boolean => attribute === FIXED_HASH;
 
 /** Returns a sentence for each effect of the plan that cannot be undone, with the input that avoids it. */
 export function finalSentences(head: PlanHead): readonly string[] {
@@ -40,6 +42,9 @@ export function finalSentences(head: PlanHead): readonly string[] {
     ...differences
       .filter(isOwnFormat)
       .map(({ count, reason }) => `${copiesOf(count)} will have another format of ciphertext. ${reason}.`),
+    ...differences
+      .filter(isFixedHash)
+      .map(({ count, reason }) => `${copiesOf(count)} will have one HMAC hash. ${reason}.`),
   ];
 }
 
@@ -72,7 +77,9 @@ function summed(differences: readonly CountedDifference[]): readonly CountedDiff
 /** Leaves out the differences that `finalSentences` has, and those that every import has. */
 export const notableDifferences = ({ differences = [] }: PlanHead): readonly string[] =>
   differenceSentences(
-    differences.filter((each) => ![isLocking, isLostUse, isOwnFormat, isOfEveryImport].some((is) => is(each))),
+    differences.filter(
+      (each) => ![isLocking, isLostUse, isOwnFormat, isFixedHash, isOfEveryImport].some((is) => is(each)),
+    ),
   );
 
 /** Sums up the notes about the items that move, except those that only repeat what the plan is for. */

@@ -9,6 +9,7 @@ import {
   type KeyList,
   type KeyRow,
   type Listing,
+  listedHashIn,
   type NamedObject,
   namedKey,
   namedSuccessorIn,
@@ -163,6 +164,7 @@ export interface FoundRow {
   readonly wave: string;
   readonly newName: Listing['newName'];
   readonly namedSuccessor: string | undefined;
+  readonly hash: string | undefined;
   readonly statement: string | undefined;
   readonly trust: TrustStatement | undefined;
 }
@@ -184,6 +186,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
       wave: row.wave ?? '',
       newName: row.newName,
       namedSuccessor: namedSuccessorIn(row),
+      hash: listedHashIn(row),
       statement: statementOf(row),
       trust: trustIn(row),
     };

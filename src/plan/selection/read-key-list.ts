@@ -1,4 +1,5 @@
 /** Reads the file of `--keys`: a workbook (xlsx), CSV, or one name or PKCS#11 URI in each line. */
+
 import { basename } from 'node:path';
 import { hexDigits } from '../../encoding/hex.ts';
 import { isPkcs11Uri, parsePkcs11Uri } from '../../encoding/pkcs11-uri.ts';
@@ -6,9 +7,17 @@ import { quantity } from '../../encoding/quantities.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Problems, summarise } from '../../errors/problems.ts';
+import { readHash } from '../../keys/hmac-hash.ts';
 import { labelHex, labelText } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { areNumbered, isSuccessorColumn, isTrustColumn, type KeyList, type KeyRow } from '../../plan-model/key-list.ts';
+import {
+  areNumbered,
+  isHashColumn,
+  isSuccessorColumn,
+  isTrustColumn,
+  type KeyList,
+  type KeyRow,
+} from '../../plan-model/key-list.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import {
@@ -166,6 +175,9 @@ function rowsOf(
   for (const cell of heading.filter(({ text }) => /^adopt(ed)?[\s_-]*su/i.test(text)))
     if (cell !== heading.find(({ text }) => isSuccessorColumn(text)))
       refuse(cell, `the column ${cell.text} would be ignored`, 'keys to adopt belong into adopt-successor, once');
+  const hashAt = heading.findIndex(({ text }) => isHashColumn(text));
+  for (const cell of heading.filter(({ text }, at) => isHashColumn(text) && at !== hashAt))
+    refuse(cell, `the column ${cell.text} would be ignored`, 'hashes belong into hmac-hash, once');
 
   if (titleRows)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
@@ -177,7 +189,9 @@ function rowsOf(
   const successorAt = heading.findIndex(({ text }) => isSuccessorColumn(text));
   const hasStatements = (title = ''): boolean => title.toLowerCase() === 'elsewhere' || isTrustColumn(title);
   const isDecisive = (at: number): boolean =>
-    columns === null ? at === 0 : known.has(at) || hasStatements(heading[at]?.text) || at === successorAt;
+    columns === null
+      ? at === 0
+      : known.has(at) || hasStatements(heading[at]?.text) || at === successorAt || at === hashAt;
   const unread: string[] = [];
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
@@ -226,6 +240,9 @@ function rowsOf(
     const successor = cells[successorAt];
     if (successor?.storedAs !== undefined)
       refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
+    const hash = cells[hashAt];
+    if (hash?.text && readHash(hash.text) === undefined)
+      refuse(hash, `keyferry knows no hash ${hash.text}`, 'write a name such as sha256, or empty the cell');
     const path = typeof uri === 'object' ? uri.path : undefined;
     const others = heading.flatMap(({ text }, at) =>
       known.has(at) || !text || !cells[at]?.text ? [] : [[text, cells[at].text]],

@@ -18,6 +18,7 @@ import {
   type Locator,
   locatorName,
 } from '../../keys/key-record.ts';
+import { type Listing, listedHashIn } from '../../plan-model/key-list.ts';
 import type { PlannedKey } from '../../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../../playbook/model.ts';
@@ -34,11 +35,18 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 });
 
 /** Returns the values that expressions can use. `key` is the KeyRef, and `key.label` is one of its fields. */
-export function keyScope(record: KeyRecord, role: string, planned: PlannedKey = {}, isTried = false): KeyScope {
+export function keyScope(
+  record: KeyRecord,
+  role: string,
+  planned: PlannedKey & Listing = {},
+  isTried = false,
+): KeyScope {
   const { newName, mechanism } = planned;
   const choice = mechanism && { plannedMechanism: mechanism };
   const ref = Object.assign(keyRefOf(record, role), newName && { newName }, choice, isTried && { isTried });
-  return fieldScope(record, ref, planned);
+  const listedHash = listedHashIn(planned);
+  if (listedHash === undefined) return fieldScope(record, ref, planned);
+  return fieldScope(record, Object.assign(ref, { listedHash }), { newName, mechanism, listedHash });
 }
 
 /**

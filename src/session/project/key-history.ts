@@ -1,6 +1,10 @@
 /** Looks up what other runs of a state directory did with keys, where that is quicker than reading the whole ledger. */
+
+import type { Journal } from '../../journal/journal.ts';
 import { isKeyRef, locatorName } from '../../keys/key-record.ts';
+import { factLines } from '../../plan-model/facts.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
+import { rewritesRequests } from '../../plan-model/rewriting.ts';
 import { workOf } from '../../plan-model/work.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
@@ -13,8 +17,12 @@ export async function laterCopies(home: string, run: string): Promise<ReadonlyMa
   const copies = new Map<string, string>();
   for (const later of (await runsIn(home)).filter((other) => other > run)) {
     await readRun(home, later, async (journal) => {
-      const isRetiring = workOf(journal.head().plan as PlanHead).kind === 'retire';
+      const plan = journal.head().plan as PlanHead;
+      const isRetiring = workOf(plan).kind === 'retire';
+      const generating = rewritesRequests(plan) ? generatingItems(journal, plan) : undefined;
       for await (const { target, item } of journal.items(['migrated', 'replaced', 'needs-attention'])) {
+        // A successor that only got a new CSR still belongs to the run that has generated it.
+        if (generating?.has(item.index) === false && !item.refutes) continue;
         if (isRetiring && item.source.kind === 'key') copies.set(locatorName(item.source.record.locator), later);
         const key = { kind: 'key', ...(target as object | null) };
         if (isKeyRef(key) && key.locator !== undefined) copies.set(locatorName(key.locator), later);
@@ -22,6 +30,14 @@ export async function laterCopies(home: string, run: string): Promise<ReadonlyMa
     });
   }
   return copies;
+}
+
+function generatingItems(journal: Pick<Journal, 'entries'>, plan: PlanHead): ReadonlySet<number | null> {
+  const steps = factLines(plan.each, 'successor').map(({ id }) => id);
+  const items = new Set<number | null>();
+  for (const { entry } of journal.entries({ kinds: ['intent'], scopes: ['each'], steps }))
+    if (entry.kind === 'intent') items.add(entry.call.item);
+  return items;
 }
 
 /**

@@ -271,6 +271,7 @@ async function choicesOf(
     },
     newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
     namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
+    listedHashOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.hash),
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     trustIn(key) {
       const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;

@@ -9,7 +9,7 @@ import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
-import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
+import { listedHashIn, namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -56,6 +56,8 @@ function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): str
   const successor = choices.namedSuccessorOf(namedKey(record));
   if (successor !== namedSuccessorIn(source))
     return 'its cell under adopt-successor has changed since this run was planned';
+  if (choices.listedHashOf(namedKey(record)) !== listedHashIn(source))
+    return 'its cell under hmac-hash has changed since this run was planned';
   // A key that has or had a successor keeps the name of that successor, whatever the list says.
   if (item.refutes || item.successor || successor !== undefined) return null;
   const listed = choices.newNameOf(namedKey(record));

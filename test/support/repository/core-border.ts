@@ -31,6 +31,7 @@ const JOBS = [
   'src/ledger/trust-record.ts',
   'src/ledger/usage-record.ts',
   'src/migration/cut-over.ts',
+  'src/migration/due-requests.ts',
   'src/gate/unanswered-requests.ts',
   'src/migration/judge-certificates.ts',
   'src/migration/keep-certificates.ts',
@@ -71,7 +72,9 @@ export const GATEWAYS: Exceptions = {
   'src/gate/context.ts': 'the ledger lists files for a key, or a successor may have a certificate in a file',
   'src/migration/check/check-device.ts':
     'a run has written a CSR for a key that had no certificate, a certificate stands alone, or a device has an audit log',
+  'src/migration/find-stages.ts': 'a key pair has a successor, whose CSR may be lost or outdated',
   'src/migration/migrate.ts': 'the applications change to the successors of keys that cannot be retired',
+  'src/migration/progress.ts': 'the input csr_without names parts of a CSR',
   'src/migration/run-stages.ts': 'a key has moved without its certificates',
   'src/migration/stage.ts': 'people have put certificates into the folder of a migration',
   'src/simulators/consoles/tools.ts': 'the command console names a tool',

@@ -3,6 +3,7 @@
  * token. So each call is sent once and puts its own mark into the key's tags, and the journal stores this mark before
  * the call. Two keys with the same mark can only come from outside keyferry.
  */
+
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
 import { applied, block, done, note } from '../../../device/kit/action.ts';
@@ -17,9 +18,11 @@ import {
   creationProblems,
   isCreationKnown,
   readCreation,
+  specOf,
 } from '../creation.ts';
 import { lastingDifferences } from '../differences.ts';
 import { type EarlierCopy, earlierCopies, markGivenUp } from '../earlier-copies.ts';
+import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import {
@@ -68,7 +71,8 @@ async function obstacleOf(
   copy: EarlierCopy,
 ): Promise<Pick<Extract<EarlierCopy, { state: 'retired' }>, 'why' | 'remedy'> | null> {
   if (copy.state === 'retired') return copy;
-  const [difference] = isCreationKnown(args) ? lastingDifferences(copy.metadata, readCreation(kms, args)) : [];
+  const creation = isCreationKnown(args) ? readCreation(kms, withHashOf(copy.metadata, args)) : null;
+  const [difference] = creation === null ? [] : lastingDifferences(copy.metadata, creation);
   if (difference !== undefined) {
     const remedy = 'Request the same, or tag that KMS key with keyferry:given-up, so that keyferry creates another one';
     return { why: difference, remedy };
@@ -141,10 +145,13 @@ async function copyFindings(
   ];
 }
 
-async function previewOne(kms: KmsConnection, args: CreationArguments): Promise<readonly Finding[]> {
+async function previewOne(kms: KmsConnection, given: CreationArguments): Promise<readonly Finding[]> {
+  const isHmac = given.like !== undefined && isHmacSource(given.like) && isCreationKnown(given);
+  const hmacCopies = isHmac ? await copiesOf(kms, given) : undefined;
+  const args = hmacCopies === undefined ? given : withHashOf(hmacCopies[0]?.metadata, given);
   const { problems, notes } = creationProblems(kms, args);
   if (problems.length > 0) return [...problems.map(block), ...notes.map(note)];
-  const copies = await copiesOf(kms, args);
+  const copies = hmacCopies ?? (await copiesOf(kms, args));
   const alias = copies.length > 0 ? undefined : args.alias;
   const target = alias === undefined ? null : await aliasTarget(kms, alias);
   const newAlias = alias !== undefined && target === null ? [...newAliasProblems(alias), note(`gets ${alias}`)] : [];
@@ -169,6 +176,11 @@ export const createKey = kmsAction({
     undo: [{ action: 'restore-alias', argument: 'cut-over', output: 'cut_over' }, GIVE_UP_KEY],
   },
   previewAll: (kms, calls) => previewNewKeys(kms, calls, (args) => previewOne(kms, args)),
+  async differences(kms, args) {
+    const spec = isCreationKnown(args) && args.spec === undefined ? specOf(args, kms.region).value : null;
+    const differences = spec === null ? [] : hashDifferences(args, 'copy', spec);
+    return differences.length === 0 || (await copiesOf(kms, args)).length > 0 ? [] : differences;
+  },
   async expect(kms, { args }) {
     const expectation = { kind: 'marker', id: newMark(digestOf(args)) } as const;
     const [copy] = await copiesOf(kms, args);

@@ -12,6 +12,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { modulusBits, type PublicKey, pemFromSpki, rsaFromSpki, spkiSha256 } from '../../../keys/public-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { isHmacSource } from '../hmac-keys.ts';
 import { EARLY } from '../import-call.ts';
 import { type ImportableSpec, importableSpec, isPendingDeletion } from '../key-model.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
@@ -127,11 +128,12 @@ export const getImportParameters = kmsAction({
   },
   preview({ region }, { like, mechanism, 'wrapping-key-spec': wrapping }) {
     if (like === undefined || mechanism === undefined || wrapping === undefined) return [];
-    const spec = specForSource(like, region);
+    // HMAC keys take the same route with every hash.
+    const spec = isHmacSource(like) ? 'HMAC_256' : specForSource(like, region).value;
     // If KMS has no spec for this source key, create-key reports the reason.
-    if (spec.value === null) return [];
+    if (spec === null) return [];
     const bits = like.record?.bits ?? 0;
-    const problem = routeProblem(spec.value, { mechanism, wrapping }, region, bits === 0 ? undefined : bits / 8);
+    const problem = routeProblem(spec, { mechanism, wrapping }, region, bits === 0 ? undefined : bits / 8);
     return problem === null ? [] : [problem];
   },
   async perform(kms, { args: { key: ref, mechanism, 'wrapping-key-spec': wrapping } }) {

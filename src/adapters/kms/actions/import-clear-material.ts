@@ -3,6 +3,7 @@
  * the public key of KMS. The material is wrapped here, and it is not copied. Only symmetric and HMAC keys can be
  * imported: private keys leave every device wrapped.
  */
+
 import { constants, createPublicKey, publicEncrypt } from 'node:crypto';
 import { block } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
@@ -15,10 +16,11 @@ import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../k
 import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
 import { object } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { specOf } from '../creation.ts';
 import { checkImport, type Import } from '../import-call.ts';
 import { importableSpec, specModel } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';
-import { importMechanism, routeProblem, specForSource } from '../routes.ts';
+import { importMechanism, routeProblem } from '../routes.ts';
 import { likeField } from './arguments.ts';
 import { IMPORT_FIELDS, IMPORT_OUTPUTS, importWrapped, previewImport, reconcileImport } from './import-key-material.ts';
 
@@ -122,7 +124,7 @@ export const importClearMaterial = kmsAction({
   async preview(kms, args) {
     const findings = await previewImport(kms, args);
     const { material, like } = args;
-    const spec = like === undefined ? null : specForSource(like, kms.region).value;
+    const spec = like === undefined ? null : specOf({ like }, kms.region).value;
     const problem = material === undefined || spec === null ? null : problemOf(spec, material, kms.region);
     return problem === null ? findings : [...findings, block(`the material cannot be imported: ${problem}`)];
   },

@@ -3,6 +3,7 @@
  * key in `like`. CreateKey is sent once, and its tags name the call and the old key. So every later run finds the
  * successor, whatever label it asks for. src/plan/target/namesakes.ts decides whether that key counts.
  */
+
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionCall, Finding, Outputs } from '../../../device/adapter.ts';
 import { applied, block, blocksOnError, done, note } from '../../../device/kit/action.ts';
@@ -12,10 +13,12 @@ import {
   type Described,
   kindOf,
   pairSuccessor,
+  type SecretArgs,
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
 import { afterChange, KeyferryError } from '../../../errors/keyferry-error.ts';
+import { hasHmacType } from '../../../keys/allowed-losses.ts';
 import { type KeyRef, labelText, renamed } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
@@ -32,16 +35,23 @@ import {
 import { lastingDifferences } from '../differences.ts';
 import { type EarlierCopy, earlierSuccessors } from '../earlier-copies.ts';
 import { publicKeyOf } from '../fingerprints.ts';
+import { hashDifferences, withHashOf } from '../hmac-keys.ts';
 import { importableSpec, KEY_USAGES, labelOf, modelOf } from '../key-model.ts';
 import { GIVEN_UP_TAG, newMark, successorDigest } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import { forgetPublicKeys } from './certificates.ts';
 import { differencesOf, type SuccessorSpec, successorSpec } from './successor-spec.ts';
 
-const { 'multi-region': multiRegion, 'usage-if-unclear': usageIfUnclear } = CREATION_INPUT.fields;
+const {
+  'multi-region': multiRegion,
+  'usage-if-unclear': usageIfUnclear,
+  'hmac-hash': hmacHash,
+} = CREATION_INPUT.fields;
 const KMS_FIELDS = { ...RIGHTS_FIELDS, 'multi-region': multiRegion } as const;
 
-type Args = Pick<CreationArguments, keyof typeof KMS_FIELDS | 'usage-if-unclear'> & { readonly like: KeyRef };
+type Args = Pick<CreationArguments, keyof typeof KMS_FIELDS | 'usage-if-unclear' | 'hmac-hash'> & {
+  readonly like: KeyRef;
+};
 
 /** Returns the successor that any device would generate, or the reason why there is none. */
 type Describe<Own> = (kms: KmsConnection, args: Own) => Described | string;
@@ -51,13 +61,13 @@ interface Successor extends SuccessorSpec {
   readonly notes: readonly string[];
 }
 
-/** Throws `argument-invalid` if the key gets no successor. An `existing` one settles a doubt about the usage. */
+/** Throws `argument-invalid` if the key gets no successor. An `existing` one settles a doubt about usage or hash. */
 function successorOf(kms: KmsConnection, args: Args, wanted: Described | string, existing?: KeyMetadata): Successor {
   const refusal = (why: string): KeyferryError => new KeyferryError('argument-invalid', why);
   if (typeof wanted === 'string') throw refusal(wanted);
-  const { like, 'usage-if-unclear': asked = 'none', ...rights } = args;
+  const { like, 'usage-if-unclear': asked = 'none', 'hmac-hash': hash, ...rights } = withHashOf(existing, args);
   const wish = asked === 'none' ? (KEY_USAGES.find((usage) => usage === existing?.KeyUsage) ?? null) : asked;
-  const { value, note: remark, problem } = successorSpec(wanted, like, { region: kms.region, wish });
+  const { value, note: remark, problem } = successorSpec(wanted, like, { region: kms.region, wish, hash });
   if (value === null) throw refusal(problem ?? '');
   const request = { ...rights, spec: value.spec, usage: value.usage, label: labelText(labelFor(args)) ?? '' };
   const { problems, notes } = creationProblems(kms, request);
@@ -90,7 +100,8 @@ async function resultOf(kms: KmsConnection, metadata: KeyMetadata, label?: strin
 function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor): string | null {
   const { metadata } = earlier;
   const { type, bits } = modelOf(metadata);
-  const isStronger = type === described.type && bits > described.bits;
+  // A longer HMAC key has another hash.
+  const isStronger = type === described.type && type !== 'generic-secret' && bits > described.bits;
   const spec = (isStronger && importableSpec(metadata.KeySpec)) || creation.spec;
   const [difference] = lastingDifferences(metadata, { ...creation, spec });
   const there = `it has a successor already: the KMS key ${metadata.KeyId}, which`;
@@ -135,8 +146,11 @@ function generating<Own extends Args>(describe: Describe<Own>) {
       previewNewKeys(kms, calls, async (args) =>
         isKnown(args) ? await blocksOnError(() => findingsFor(kms, args, describe(kms, args))) : [],
       ),
-    differences: async (kms: KmsConnection, args: Partial<Own>) =>
-      isKnown(args) ? differencesOf(successorOf(kms, args, describe(kms, args))) : [],
+    async differences(kms: KmsConnection, args: Partial<Own>) {
+      if (!isKnown(args)) return [];
+      const successor = successorOf(kms, args, describe(kms, args));
+      return [...differencesOf(successor), ...hashDifferences(args, 'successor', successor.spec)];
+    },
     async expect(kms: KmsConnection, { args }: ActionCall<Own>) {
       const expectation = { kind: 'marker', id: newMark(successorDigest(args.like)) } as const;
       const [earlier] = await earlierSuccessors(kms, args.like);
@@ -174,6 +188,14 @@ function generating<Own extends Args>(describe: Describe<Own>) {
   };
 }
 
+/** An HMAC key with a type for its hash gets a successor as a generic secret does. Its key spec keeps the hash. */
+function secretInKms(kms: KmsConnection, args: SecretArgs): Described | string {
+  const { like } = args;
+  if (!hasHmacType(like.record)) return secretSuccessor(kms, args);
+  const locator = { ...like.locator, type: 'generic-secret' } as const;
+  return secretSuccessor(kms, { ...args, type: 'same', like: { ...like, locator } });
+}
+
 const giveUp = (output: string) =>
   [{ action: 'schedule-deletion', argument: 'key', output, with: { 'given-up': true } }] as const;
 
@@ -182,12 +204,12 @@ const ARN = permanent('string', 'ARN of the new key');
 export const generateSuccessor = kmsAction({
   spec: {
     ...GENERATE_SUCCESSOR,
-    input: object({ ...GENERATE_SUCCESSOR.input.fields, ...KMS_FIELDS }),
+    input: object({ ...GENERATE_SUCCESSOR.input.fields, ...KMS_FIELDS, 'hmac-hash': hmacHash }),
     outputs: { ...GENERATE_SUCCESSOR.outputs, arn: ARN },
     deviceCalls: { CreateKey: 1 },
     undo: giveUp('key'),
   },
-  ...generating<Args & Parameters<typeof secretSuccessor>[1]>(secretSuccessor),
+  ...generating<Args & SecretArgs>(secretInKms),
 });
 
 export const generateSuccessorPair = kmsAction({

@@ -3,9 +3,11 @@
  * successor gets the next one that is not weaker.
  * https://docs.aws.amazon.com/kms/latest/developerguide/symm-asymm-choose-key-spec.html
  */
+
 import type { Described } from '../../../device/kit/successors/kinds.ts';
 import { type Difference, keyDifference, OWN_FORMAT } from '../../../keys/differences.ts';
 import { type KeyRef, type Usage, usesIn } from '../../../keys/key-record.ts';
+import { hmacSpecOfSuccessor } from '../hmac-keys.ts';
 import { isInChina } from '../identity.ts';
 import { attributesOf, type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel } from '../key-model.ts';
 import { type Derivation, derive, noValue, usageFor } from '../routes.ts';
@@ -39,8 +41,7 @@ function specFor(wanted: Described, region: string): Derivation<ImportableSpec> 
   if (type === 'aes' || type === 'des3') return symmetricSpec(wanted, region);
   if (type === 'generic-secret') {
     // An HMAC is no stronger than its hash, so longer secrets lose nothing.
-    const spec = atLeast(HMAC_SPECS, bits) ?? 'HMAC_512';
-    return derive(spec, `its successor computes only HMACs with SHA-${specModel(spec, region).bits}`);
+    return derive(atLeast(HMAC_SPECS, bits) ?? 'HMAC_512');
   }
   const spec = type === 'rsa' ? atLeast(RSA_SPECS, bits) : curve && SPEC_BY_CURVE[curve];
   if (spec !== undefined) return derive(spec);
@@ -62,15 +63,27 @@ const POSSIBLE_USES: Readonly<Partial<Record<Described['type'], readonly Usage[]
 /** KMS protects data keys by encrypting them, so a key that only wraps still has a use there. */
 const NEAREST_USE: Readonly<Partial<Record<Usage, Usage>>> = { wrap: 'encrypt', unwrap: 'decrypt' };
 
-/** `wanted`: the successor of `old` on a device that has every kind of key. `wish` decides between several uses. */
+interface Choices {
+  readonly region: string;
+  /** Decides between several uses. */
+  readonly wish: KeyUsage | null;
+  /** The argument `hmac-hash`. */
+  readonly hash?: string | undefined;
+}
+
+/** `wanted`: the successor of `old` on a device that has every kind of key. */
 export function successorSpec(
   wanted: Described,
   old: KeyRef,
-  { region, wish }: { readonly region: string; readonly wish: KeyUsage | null },
+  { region, wish, hash }: Choices,
 ): Derivation<SuccessorSpec> {
   if (wanted.attributes.extractable === true)
     return noValue('AWS KMS never exports a key, so its successor cannot be exportable; use -i extractable=false');
-  const { value: spec, note, problem } = specFor(wanted, region);
+  const {
+    value: spec,
+    note,
+    problem,
+  } = hmacSpecOfSuccessor({ like: old, 'hmac-hash': hash }) ?? specFor(wanted, region);
   if (spec === null) return noValue(problem ?? '');
   const record = old.record && { ...old.record, attributes: wanted.attributes };
   const { value: usage, problem: doubt } = usageFor(spec, { ...old, ...(record && { record }) }, wish);
@@ -83,7 +96,8 @@ export function successorSpec(
     );
   const { type, bits } = specModel(spec, region);
   const described = { ...wanted, type, bits, attributes };
-  return derive({ spec, usage, described, lost: uses.filter((use) => attributes[use] !== true) }, note);
+  const remark = type === 'generic-secret' ? `its successor computes only HMACs with SHA-${bits}` : note;
+  return derive({ spec, usage, described, lost: uses.filter((use) => attributes[use] !== true) }, remark);
 }
 
 export function differencesOf({ spec, usage, lost }: SuccessorSpec): readonly Difference[] {

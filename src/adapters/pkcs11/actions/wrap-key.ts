@@ -3,6 +3,7 @@
 import { blockMechanism, type Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
+import { hasHmacType } from '../../../keys/allowed-losses.ts';
 import { inWords, type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
@@ -120,6 +121,7 @@ export async function wrapUnder(
           type: payload.type,
           bits: payload.bits,
           curve: payload.curve,
+          ...(hasHmacType(payload) ? { algorithm: payload.algorithm } : {}),
           usage: usageOf(payload.attributes),
           ...(payload.restrictions === undefined ? {} : { restrictions: payload.restrictions }),
         },

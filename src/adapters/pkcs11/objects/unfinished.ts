@@ -3,8 +3,10 @@
  * first without a name, then with label, id and permissions, and last the key itself. After the second step, the object
  * looks like a key but cannot be used.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
+import { hashOfSource } from '../../../keys/hmac-hash.ts';
 import { KEY_CLASSES, type KeyClass } from '../../../keys/key-record.ts';
 import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
@@ -41,6 +43,8 @@ export async function isUnfinished(
   const uses = methods.filter((method): method is KeyUse => method !== 'public-key' && canUse(token, facts, method));
   if (uses.length === 0 || (await fingerprintKey(token, facts, NO_SALT, uses)) !== null) return false;
   for (const use of uses) {
+    // A generic secret is tried with SHA-256, which its allowed mechanisms may rule out.
+    if (use === 'mac' && facts.type === 'generic-secret' && (hashOfSource(facts) ?? 'sha256') !== 'sha256') continue;
     if (await isForbidden(token, facts, use)) continue;
     if (hasWorked(token, facts, use) || (await worksWithOthers(token, facts.type, use))) return true;
   }

@@ -277,6 +277,7 @@ export function recordOf(
     type: kind.type,
     bits: kind.bits,
     algorithm: kind.algorithm,
+    ...(info.type === OBJECT_TYPE['hmac-key'] && { hmacHash: kind.bits === 160 ? 'sha1' : `sha${kind.bits}` }),
     curve: kind.curve,
     kcv,
     attributes: attributesOf(object),

@@ -1,8 +1,11 @@
-/** Reads and writes a file that people get for a new key pair, such as its CSR. No file is ever overwritten. */
-import { lstat } from 'node:fs/promises';
+/** Reads and writes a file that people get for a new key pair, such as its CSR. No content is ever lost. */
+import { hash } from 'node:crypto';
+import { lstat, mkdir } from 'node:fs/promises';
+import { dirname, join, parse } from 'node:path';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { syncFolder } from '../../../storage/disk-sync.ts';
 import { readRegularFile } from '../../../storage/read-file.ts';
-import { removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
+import { pathExists, removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
 
 /** The public key in a file (SPKI, DER), `other` if the file is something else, or null if there is no file. */
 export type FileContent = Uint8Array | 'other' | null;
@@ -32,12 +35,33 @@ export class PublicFiles {
     }
   }
 
-  async write(file: string, text: string): Promise<void> {
+  write(file: string, text: string): Promise<void> {
+    return this.#write(file, text, false);
+  }
+
+  /** The copy of the present content is on disk before the file changes. A repeated call finds that copy again. */
+  async replace(file: string, text: string): Promise<void> {
+    try {
+      const earlier = readRegularFile(file);
+      const { name, ext } = parse(file);
+      const kept = join(dirname(file), 'replaced', `${name}-${hash('sha256', earlier).slice(0, 12)}${ext}`);
+      await mkdir(dirname(kept), { recursive: true, mode: 0o755 });
+      await syncFolder(dirname(file));
+      const isKept = (await pathExists(kept)) && readRegularFile(kept).equals(earlier);
+      if (isKept) await this.removeUnfinished(kept);
+      else await this.#write(kept, earlier, false);
+    } catch (error) {
+      throw error instanceof KeyferryError ? error : this.#unwritable(file, error);
+    }
+    await this.#write(file, text, true);
+  }
+
+  async #write(file: string, text: string | Uint8Array, replace: boolean): Promise<void> {
     const unfinished = unfinishedName(file);
     try {
       await removeFile(unfinished);
       // The file is public: people send it to an authority, or to verifiers.
-      await writeWholeFile(file, text, { temporary: unfinished, replace: false, mode: 0o644 });
+      await writeWholeFile(file, text, { temporary: unfinished, replace, mode: 0o644 });
     } catch (error) {
       await removeFile(unfinished).catch(() => undefined);
       throw this.#unwritable(file, error);

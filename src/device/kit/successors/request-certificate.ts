@@ -1,7 +1,7 @@
 /**
  * request-certificate writes a certificate signing request (CSR) for a private key. The key signs it inside the
  * device. The CSR asks for the same names and uses as the certificate of an older key, or for those in the
- * playbook. An existing file stays as it is.
+ * playbook. An existing file stays as it is, unless it is an outdated CSR of this key and `rewrite` is set.
  */
 
 import { createPublicKey, verify } from 'node:crypto';
@@ -19,6 +19,7 @@ import {
 } from '../../../formats/certificates/certificate-request.ts';
 import { type Certificate, nameIn, newest } from '../../../formats/certificates/certificates.ts';
 import { leftOutExtensions } from '../../../formats/certificates/extensions.ts';
+import { OMITTABLE, type Omission, omissionProblem, omitParts } from '../../../formats/certificates/omitted-parts.ts';
 import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
 import { type KeyAttributes, type KeyRef, renamed } from '../../../keys/key-record.ts';
 import { otherRequestNames } from '../../../keys/request-names.ts';
@@ -64,7 +65,7 @@ const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spk
  * Throws `argument-invalid` if nothing says whom the certificate is for. `key` is absent in a plan for a key that does
  * not exist yet.
  */
-function identityFor(
+function wholeIdentity(
   { certificates, subject = '', names = '', label, like, key: ref }: Partial<Args>,
   key?: SigningKey,
 ): RequestedIdentity {
@@ -80,6 +81,21 @@ function identityFor(
     isRsa,
   });
 }
+
+function omissionFor(args: Partial<Args>, key?: SigningKey): Omission<RequestedIdentity> {
+  const problem = omissionProblem(args.without);
+  if (problem !== null) throw new KeyferryError('argument-invalid', `${problem}; choose among ${OMITTABLE}`);
+  return omitParts(wholeIdentity(args, key), args.without);
+}
+
+const contentFor = (args: Partial<Args>, key: SigningKey): Uint8Array =>
+  requestToSign(omissionFor(args, key).identity, key.spki);
+
+const contentIn = (file: string): Uint8Array | null => verifiedRequestInfo(readRegularFile(file).toString('latin1'));
+
+/** `file` has a CSR of this key. */
+const needsRewriting = (file: string, args: Partial<Args>, key: SigningKey): boolean =>
+  args.rewrite === true && !isSame(contentIn(file), contentFor(args, key));
 
 const REQUESTS = new PublicFiles('CSR', spkiOfRequest);
 
@@ -124,12 +140,20 @@ async function signedBy(key: SigningKey, toSign: Uint8Array): Promise<string | n
   return isDer || holds('ieee-p1363') ? signedRequest(toSign, { type, hash, signature, isDer }) : null;
 }
 
-function notesAbout(old: Certificate): readonly Finding[] {
-  const same = note(`its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`);
+const LAST_PURPOSES =
+  'its CSR keeps its purposes, because csr_without names all of them, and a certificate without any allows every purpose; if you want that, name extendedKeyUsage';
+
+function notesAbout(old: Certificate, { omitted, keepsPurposes }: Omission<unknown>): readonly Finding[] {
+  const notes = [
+    omitted.length === 0
+      ? `its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`
+      : `its CSR leaves out ${omitted.join(', ')}, as csr_without says`,
+  ];
+  if (keepsPurposes) notes.push(LAST_PURPOSES);
   const leftOut = leftOutExtensions(certificateFields(old.der).extensions);
-  if (leftOut.length === 0) return [same];
-  const names = leftOut.join(', ');
-  return [same, note(`its CSR leaves out these extensions, so ask your CA for those that you need: ${names}`)];
+  if (leftOut.length > 0)
+    notes.push(`its CSR leaves out these extensions, so ask your CA for those that you need: ${leftOut.join(', ')}`);
+  return notes.map(note);
 }
 
 function furtherCertificates({ certificates }: Partial<Args>): readonly Finding[] {
@@ -140,7 +164,7 @@ function furtherCertificates({ certificates }: Partial<Args>): readonly Finding[
 /** Without an old certificate, only the journal keeps the request after people have moved its file. */
 function outputsFor(file: string, { certificates }: Partial<Args>): Outputs {
   if (certificates !== undefined && newest(certificates) !== undefined) return { request: file };
-  const info = verifiedRequestInfo(readRegularFile(file).toString('latin1'));
+  const info = contentIn(file);
   return info === null ? { request: file } : { request: file, content: { der: Buffer.from(info).toString('base64') } };
 }
 
@@ -156,31 +180,34 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       if (problem !== null) return [block(problem)];
       const existing = await REQUESTS.read(file);
       const key = ref && (await signer.keyOf(connection, ref));
-      if (key !== undefined && ((await existingRequest(file, key.spki, like)) || (await key.isCertified?.())))
-        return [];
-      if (existing !== null) return [block(taken(file))];
+      const own = key && (await existingRequest(file, key.spki, like));
+      if (key !== undefined && own !== undefined && !needsRewriting(own, args, key)) return [];
+      if (args.rewrite !== true && (await key?.isCertified?.())) return [];
+      if (own === undefined && existing !== null) return [block(taken(file))];
       const refusal = ref === undefined && like !== undefined ? signer.refusal?.(connection, like) : null;
       if (refusal) return [block(refusal)];
       // A plan knows the certificates of the old key. If this argument is unknown, there are none, and the subject must
       // come from the playbook.
-      identityFor(args);
+      const omission = omissionFor(args);
       const old = args.certificates === undefined ? undefined : newest(args.certificates);
-      const asked = old === undefined ? [] : [...notesAbout(old), ...furtherCertificates(args)];
-      return ref === undefined ? asked : [{ level: 'missing', reason: 'its CSR is missing' }, ...asked];
+      const asked = old === undefined ? [] : [...notesAbout(old, omission), ...furtherCertificates(args)];
+      const reason = own === undefined ? 'its CSR is missing' : 'its CSR differs from the inputs';
+      return ref === undefined ? asked : [{ level: 'missing', reason }, ...asked];
     },
     async perform(connection, { args }) {
-      const { path: file } = args;
       const key = await signer.keyOf(connection, args.key);
-      const existing = await existingRequest(file, key.spki, args.like);
-      if (existing !== undefined) return done(outputsFor(existing, args));
-      if ((await REQUESTS.read(file)) === null) {
-        const request = await signedBy(key, requestToSign(identityFor(args, key), key.spki));
+      const existing = await existingRequest(args.path, key.spki, args.like);
+      const file = existing ?? args.path;
+      if (existing !== undefined && !needsRewriting(existing, args, key)) return done(outputsFor(existing, args));
+      if (existing !== undefined || (await REQUESTS.read(file)) === null) {
+        const request = await signedBy(key, contentFor(args, key));
         if (request === null)
           throw connection.fail(
             'verification-failed',
             `the signature of the key "${key.label}" does not match its public key.`,
           );
-        await REQUESTS.write(file, request);
+        if (existing === undefined) await REQUESTS.write(file, request);
+        else await REQUESTS.replace(file, request);
       }
       // Another run may have written to the same temporary file.
       if (!isSame(await REQUESTS.read(file), key.spki))
@@ -188,9 +215,10 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       return done(outputsFor(file, args));
     },
     async reconcile(connection, { args }) {
-      const { spki } = await signer.keyOf(connection, args.key);
+      const key = await signer.keyOf(connection, args.key);
       await REQUESTS.removeUnfinished(args.path);
-      const request = await existingRequest(args.path, spki, args.like);
-      return request === undefined ? ABSENT : applied(done(outputsFor(request, args)));
+      const request = await existingRequest(args.path, key.spki, args.like);
+      if (request === undefined || needsRewriting(request, args, key)) return ABSENT;
+      return applied(done(outputsFor(request, args)));
     },
   });
