@@ -162,6 +162,8 @@ class RunFacts {
   /** Maps the index of an item to the time at which its key was destroyed. */
   readonly #destroyed = new Map<number | null, number>();
   readonly #compared = new Map<number | null, Fingerprint>();
+  /** Maps the ids of the steps that switch off uses to the indexes of the items for which they have begun. */
+  readonly #switched = new Map<string, Set<number | null>>();
   /** The items for which the run has begun to record that their keys are unused. */
   readonly #stated = new Map<
     number | null,
@@ -323,9 +325,13 @@ class RunFacts {
     const ids = (...facts: readonly Fact[]): string[] =>
       facts.flatMap((fact) => this.#linesOf(fact).map(({ id }) => id));
     const scopes = ['each', 'after-each'] as const;
-    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') }))
-      if (entry.kind === 'intent' && entry.compared !== undefined)
-        this.#compared.set(entry.call.item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
+    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') })) {
+      if (entry.kind !== 'intent') continue;
+      const { step, item } = entry.call;
+      this.#switched.set(step, (this.#switched.get(step) ?? new Set<number | null>()).add(item));
+      if (entry.compared !== undefined)
+        this.#compared.set(item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
+    }
     const isRemovedFromFile = removalFrom(this.#ledger, this.#record.plan);
     for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('unused') })) {
       if (entry.kind !== 'intent') continue;
@@ -635,10 +641,18 @@ class RunFacts {
       this.#ledger.noteLoggedStatement(entry.locator.serial, { text, logPosition, logStart });
   }
 
+  /** In a playbook with other steps, an item can finish although a condition has left out this one. */
+  #lacksSwitch(fact: Fact, { item }: StoredItem): boolean {
+    const lines = this.#linesOf(fact);
+    const hasOthers = this.#record.plan.each.some((line) => !lines.includes(line));
+    return hasOthers && !lines.some(({ id }) => this.#switched.get(id)?.has(item.index));
+  }
+
   #addSwitches({ entry, stored, ending, fact }: KeyItem): void {
     const isDone = ending === 'done' || ending === 'found';
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
+      if (ending !== 'found' && this.#lacksSwitch(name as Fact, stored)) continue;
       // An earlier run knows since when the uses are off.
       if (ending === 'found' && isOff(entry[field])) continue;
       const at = stored.at ?? fact.at;

@@ -24,6 +24,13 @@ export function readReason(reason: string | null | undefined): { cause: SkipCaus
 export const plannedCause = ({ action }: PlanItem): SkipCause | null =>
   action === 'duplicate' ? 'already-there' : action === 'block' ? 'blocked' : null;
 
+const LEFT_OUT = 'the playbook leaves it out, because ';
+
+/** Returns the `reason` of an item whose work is left out. Each cause is a clause. */
+export const leftOutReason = (causes: readonly string[]): string => `${LEFT_OUT}${causes.join(', and ')}`;
+
+export const isWorkLeftOut = ({ reason }: { readonly reason: string }): boolean => reason.startsWith(LEFT_OUT);
+
 /** The reason that a check stores for a key that only waits for a statement about other data. */
 export const NO_STATEMENT =
   'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it';

@@ -148,6 +148,8 @@ export interface PlanStepLine {
     | 'confirm'
     | 'commit'
     | 'rotate';
+  /** True if some items arrive on a device without this `work`. The plan then calls all its items "processed". */
+  readonly isPartial?: true;
   /** The fact that the step establishes, or null. Absent in plans of earlier releases: ask `factLines` in facts.ts. */
   readonly establishes?: Fact | null;
   /** For steps that create a copy: the uses and restrictions that the playbook changes or may lose on purpose. */

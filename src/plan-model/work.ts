@@ -64,15 +64,38 @@ export function workOf({ each }: Steps): Work {
     const kind = each.find((line) => line.work !== undefined)?.work ?? kindByFacts(each);
     const isObjects = each.some(({ establishes }) => establishes === 'object-copy' || establishes === 'object-packed');
     work = { kind, ...WORKS[kind], ...(isObjects ? OBJECTS[kind === 'pack' ? 'pack' : 'move'] : {}) };
+    if (each.some(({ isPartial }) => isPartial)) work = { ...work, verbs: WORKS.other.verbs };
     KNOWN.set(each, work);
   }
   return work;
 }
 
+const COPIES: readonly Fact[] = ['copy', 'service-copy', 'object-copy'];
+
 function kindByFacts(each: Steps['each']): WorkKind {
   const has = (fact: Fact): boolean => factLines(each, fact).length > 0;
-  if (each.length === 0 || has('copy') || has('service-copy') || has('object-copy')) return 'move';
+  if (each.length === 0 || COPIES.some(has)) return 'move';
   return has('package') ? 'package' : 'other';
+}
+
+/** Returns the steps after which the verbs of the plan's kind are true of an item. One of them is enough. */
+export function namingLines({ each }: Steps): Steps['each'] {
+  const { kind } = workOf({ each });
+  if (kind === 'other') return each;
+  if (kind === 'package') return factLines(each, 'package');
+  // A run that replaces some keys and moves others counts both.
+  const copying = kind === 'move' || kind === 'replace' ? COPIES.flatMap((fact) => factLines(each, fact)) : [];
+  return each.filter((line) => line.work === kind || copying.includes(line));
+}
+
+/**
+ * Returns those of `steps` that do the work of an item. The item counts only if one of them has run, or has found its
+ * result. A copy or a successor always counts, also in a playbook that retires only some of its keys.
+ */
+export function workSteps<Step extends { readonly id: string }>(head: Steps, steps: readonly Step[]): readonly Step[] {
+  const arrivals = [...COPIES, 'successor' as const].flatMap((fact) => factLines(head.each, fact));
+  const ids = new Set([...namingLines(head), ...arrivals].map(({ id }) => id));
+  return steps.filter(({ id }) => ids.has(id));
 }
 
 export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
@@ -91,7 +114,7 @@ export const RETIREMENT_STEPS = {
 
 /** Returns undefined unless the plan does step 1 or step 2 of the retirement, in the same way for all its keys. */
 export function retirementStep(head: Steps): keyof typeof RETIREMENT_STEPS | undefined {
-  if (workOf(head).kind !== 'retire') return undefined;
+  if (workOf(head).kind !== 'retire' || head.each.some(({ isPartial }) => isPartial)) return undefined;
   const has = (fact: Fact): boolean => factLines(head.each, fact).length > 0;
   if (head.workingKeys !== undefined) return head.workingKeys.count === head.summary?.move ? 'unused' : undefined;
   if (has('decryption-off')) return 'decryption-off';

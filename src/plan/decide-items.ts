@@ -4,7 +4,8 @@
  *    manifest has a mistake.
  * 2. The devices say what each step would do. The first finding that decides an item counts. But for blocked items, all
  *    reasons are collected, so that the operator can fix them together. If the target already has a key, it counts as a
- *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it.
+ *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it. An item is skipped as soon as
+ *    conditions leave out all steps that do its work.
  * 3. A key that would move is blocked if a throw-away key of its kind does not arrive (trials.ts).
  * 4. A second copy of a source key is a duplicate of the first one.
  * 5. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
@@ -28,7 +29,8 @@ import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } 
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { provesCopy } from './steps/comparisons.ts';
 import { provingService, stepsBefore } from './steps/gated-steps.ts';
-import { mayRun, previewArguments } from './steps/preview-arguments.ts';
+import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
+import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
 import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
@@ -334,6 +336,7 @@ export async function previewEach(
   context: PreviewContext,
   steps: readonly Step[],
 ): Promise<void> {
+  skipWithoutWork(drafts, context);
   for (const step of steps) {
     const notDone = `${step.target}.${step.action} has not been done`;
     await previewStep(step, drafts.filter(isOpen), context, (draft, findings) => {
@@ -351,6 +354,8 @@ export async function previewEach(
         draft.missing = [...draft.missing, notDone];
       }
     });
+    // The outputs that the preview has found may decide a condition.
+    if (steps.some(({ when }) => stepsIn(when?.references ?? []).includes(step.id))) skipWithoutWork(drafts, context);
   }
   for (const draft of drafts) {
     if (draft.there === null || draft.action !== 'move') continue;
@@ -358,6 +363,13 @@ export async function previewEach(
       Object.assign(draft, { isUnproven: true, missing: ['no run has proved its material'] });
     if (draft.missing.length === 0) conclude(draft, 'duplicate', draft.there);
     else addOnce(draft.notes, `${draft.there}; this run finishes it: ${draft.missing.join(', ')}`);
+  }
+}
+
+function skipWithoutWork(drafts: readonly Draft[], { work = [], playbook }: PreviewContext): void {
+  for (const draft of drafts) {
+    const reason = whyItemIsLeftOut(work, playbook, draft.scope);
+    if (reason !== null) conclude(draft, 'skip', reason);
   }
 }
 
@@ -397,7 +409,7 @@ async function previewStep(
   const calls: Record<string, unknown>[] = [];
   for (const draft of drafts) {
     guard(draft, () => {
-      if (mayRun(step, draft.scope)) {
+      if (whyLeftOut(step, context.playbook, draft.scope) === null) {
         const args = previewArguments(step, draft.scope);
         askedDrafts.push(draft);
         calls.push(args);

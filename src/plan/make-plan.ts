@@ -12,6 +12,7 @@ import { Ledger } from '../ledger/ledger.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
+import { namingLines, workSteps } from '../plan-model/work.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { roomWarnings } from './forecast/disk-room.ts';
@@ -88,7 +89,9 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const gateWarnings = new Set<string>();
   const counter = new GroundsCounter();
   const trials = new Trials(options.trials);
+  const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const context = previewContext({
+    work: workSteps({ each: lines(playbook.each) }, playbook.each),
     trials,
     playbook,
     devices,
@@ -129,6 +132,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     differences,
     effects,
     stepCounts,
+    ways,
     exposesPlaintext,
     inventory,
     present,
@@ -143,9 +147,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const summary = summaryOf(items);
   const shareOf = (step: Step): number => (stepCounts.get(step) ?? 0) / Math.max(1, summary.move);
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, context.planScope, devices, shareOf);
-  const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const possibleLines = (steps: Playbook['each']) => lines(steps.filter((step) => mayRun(step, context.planScope)));
-  const each = lines(playbook.each);
+  const each = withPartialWork(lines(playbook.each), ways);
   const effective = effectivePlaybook(playbook, summary.move > 0);
   const canaries = await moreCanaries(items, context);
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
@@ -240,6 +243,13 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   };
   const document = digestDocument(head, playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items };
+}
+
+/** Marks the work that names the plan, if some items take a way without it. */
+function withPartialWork(each: readonly PlanStepLine[], ways: readonly (readonly string[])[]): readonly PlanStepLine[] {
+  const naming = namingLines({ each });
+  if (ways.every((way) => naming.some(({ id }) => way.includes(id)))) return each;
+  return each.map((line) => (naming.includes(line) ? { ...line, isPartial: true } : line));
 }
 
 const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;

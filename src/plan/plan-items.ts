@@ -35,6 +35,8 @@ interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly effects: EffectCounter;
   /** For each step: the number of moving items for which it may run. */
   readonly stepCounts: ReadonlyMap<Step, number>;
+  /** The different ways that the moving items take through the playbook, each as the ids of its steps. */
+  readonly ways: readonly (readonly string[])[];
 }
 
 /** The limits that a migration sets for the plan of a stage. */
@@ -65,7 +67,8 @@ export async function planItems(
   let exposesPlaintext = exposesKeys(playbook, planScope);
   const stepCounts = new Map<Step, number>();
   const effects = new EffectCounter(context);
-  if (over === null) return { effects, items: [], warnings: [], differences: [], stepCounts, exposesPlaintext };
+  if (over === null)
+    return { effects, items: [], warnings: [], differences: [], stepCounts, ways: [], exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
   const { candidates, ...found } =
     over.kind === 'keys'
@@ -73,6 +76,7 @@ export async function planItems(
       : await fileCandidates(context, over, onFound, list, certificates);
   onListed?.();
   const items: PlanItem[] = [];
+  const ways = new Map<string, readonly string[]>();
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     for (const [at, reason] of draft.reasons.entries()) draft.reasons[at] = withoutMissingInputs(reason, playbook);
@@ -83,6 +87,8 @@ export async function planItems(
       differences.add(draft.differences);
       Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
       for (const { step } of draft.calls) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
+      const way = draft.calls.map(({ step }) => step.id);
+      ways.set(way.join(), way);
     }
     const count = items.push(objection === null ? item : { ...item, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
@@ -90,7 +96,7 @@ export async function planItems(
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
   }
   const counted = differences.counted.map((each) => ({ ...each, reason: withoutMissingInputs(each.reason, playbook) }));
-  return { ...found, items, differences: counted, effects, stepCounts, exposesPlaintext };
+  return { ...found, items, differences: counted, effects, stepCounts, ways: [...ways.values()], exposesPlaintext };
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

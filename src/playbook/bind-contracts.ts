@@ -69,8 +69,11 @@ export function bindContracts(
   );
   const deviceActions = adapters.get(playbook.canary?.target ?? '')?.actions;
   const canary = playbook.canary && { ...bindStep(playbook.canary), ...(deviceActions && { deviceActions }) };
+  const kept = new Set([...prepare, ...each, ...afterEach, ...last].map(({ id }) => id));
+  const written = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
   return {
     ...playbook,
+    optionalSteps: written.flatMap(({ id }) => (kept.has(id) ? [] : id)),
     devices: { ...playbook.devices, ...Object.fromEntries([...adapters].map(([role, { name }]) => [role, name])) },
     ...{ prepare, canary, each, afterEach, finally: last },
     exposesPlaintext: [canary, ...prepare, ...each, ...afterEach, ...last].some((step) => step?.exposesPlaintext),

@@ -16,6 +16,8 @@ export interface Playbook {
   readonly each: readonly Step[];
   readonly afterEach: readonly Step[];
   readonly finally: readonly Step[];
+  /** The ids of the steps that were taken out, because their actions are optional on the devices of the run. */
+  readonly optionalSteps?: readonly string[];
   readonly policy: Policy;
   /** `weak`: keys without a fingerprint method may move too. The report shows them. */
   readonly verify: 'strong' | 'weak';

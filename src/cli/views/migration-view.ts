@@ -5,7 +5,7 @@ import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { amountOf, willExpose } from '../../migration/planned-stages.ts';
-import { lacksSubject } from '../../plan-model/causes.ts';
+import { isWorkLeftOut, lacksSubject } from '../../plan-model/causes.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
 import { isConverting } from '../../playbook/stages.ts';
@@ -129,6 +129,14 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   });
 }
 
+/** Only a change of the playbook brings these items further. */
+const skippedLines = ({ stages }: MigrationDocument, styles: Styles): string[] =>
+  stages.flatMap(({ skipped, noun }) =>
+    skipped
+      .filter(isWorkLeftOut)
+      .map((group) => `${styles.yellow('Skipped:')} ${escapeControls(groupText(group, noun))}`),
+  );
+
 const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): string[] =>
   appeared.map((group) => `${styles.yellow('Not touched:')} ${escapeControls(groupText(group, 'item'))}`);
 
@@ -192,6 +200,7 @@ export async function showMigrationPlan(
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
     ...noteLines(isShort ? mergedNotes(notes) : notes, styles),
     ...blockLines(plan, styles),
+    ...skippedLines(plan, styles),
     ...appearedLines(plan, styles),
     ...(plan.withoutStage ?? []).map(
       (group) =>
@@ -275,6 +284,7 @@ export async function showMigrationResult(
     ...(check?.grounds?.sentences ?? []),
     ...noteLines(check?.notes.filter(isNew) ?? [], styles),
     ...blockLines(result, styles).filter(isNew),
+    ...skippedLines(result, styles),
     ...(isPlanShown ? [] : appearedLines(result, styles)),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));

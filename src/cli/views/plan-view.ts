@@ -185,7 +185,10 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
   ].filter((line) => line !== '');
 }
 
-const generalReason = ({ reason }: PlanItem): string => (reason ?? '').split(/ as |: /)[0] ?? '';
+/** Matches outside the backticks in which a reason quotes a condition. */
+const END_OF_GENERAL = /(?: as |: )(?=[^`]*(?:`[^`]*`[^`]*)*$)/;
+
+const generalReason = ({ reason }: PlanItem): string => (reason ?? '').split(END_OF_GENERAL)[0] ?? '';
 
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 

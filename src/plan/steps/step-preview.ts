@@ -32,6 +32,8 @@ export interface PreviewContext {
   /** Salt of the fingerprints, or null if the plan has no fingerprints. */
   readonly salt: Uint8Array | null;
   readonly routes: readonly WrappingSteps[];
+  /** The steps that do the work of an item. Absent if the steps are previewed only to find copies that exist already. */
+  readonly work?: readonly Step[];
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;
   readonly challengedCopies?: ChallengedCopies;

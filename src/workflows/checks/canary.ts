@@ -13,6 +13,8 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/selection/sources.ts';
+import { whyWorkIsLeftOut } from '../../plan/steps/left-out-steps.ts';
+import { workSteps } from '../../plan-model/work.ts';
 import { canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -157,7 +159,7 @@ const nameOf = ({ kind }: Pick<Canary, 'kind'>): string =>
   kind === null ? 'throw-away key' : `throw-away ${kind} key`;
 
 function inWords(run: CanaryRun, canary: Canary, result: Result): string {
-  if ('untested' in result) return `${canary.kind} keys move without a test: ${result.untested}`;
+  if ('untested' in result) return `${canary.kind ?? 'the'} keys move without a test: ${result.untested}`;
   if ([...run.devices.values()].some(({ description }) => description.capabilities.schedulesDeletion))
     return `a ${nameOf(canary)} has passed all steps; where it cannot be deleted at once, its deletion is scheduled`;
   return isRetiring(run)
@@ -191,7 +193,9 @@ async function send(
   }
 
   const transfer = await transferContext(run, { ...canary, key }, prepared, earlierCalls);
-  const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
+  for (const check of run.playbook.each) if (!each.includes(check)) transfer.omitStep(check);
+  const work = workSteps(run.plan, each);
+  const sequence = new Sequence({ onFailure: 'stop', undo: true, work }, each, afterEach);
   let verdict: SequenceOutcome;
   try {
     verdict = await sequence.walk(run, transfer);
@@ -209,6 +213,8 @@ async function send(
     const reason = `${key.device} switched off the usage of the throw-away key, but not on again; no real key was changed`;
     return { failure: null, reason };
   }
+  const leftOut = whyWorkIsLeftOut(work, ({ id }) => transfer.whyLeftOut(id));
+  if (verdict === 'skipped' && leftOut !== null) return { untested: `a throw-away key was generated, but ${leftOut}` };
   // The author of the playbook has chosen only the first canary to fit its checks.
   if (kind !== null && verdict === 'skipped') return { untested: transfer.reason ?? 'a check skipped the canary' };
   if (verdict !== 'done' || transfer.verification?.result === 'different')

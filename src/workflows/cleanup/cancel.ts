@@ -4,9 +4,9 @@
  */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { mayRun } from '../../plan/steps/preview-arguments.ts';
+import { whyLeftOut } from '../../plan/steps/left-out-steps.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
-import type { Scope, Step } from '../../playbook/model.ts';
+import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import type { ContestedKeys } from '../step/contested-keys.ts';
@@ -57,7 +57,7 @@ export async function undoItem(
   context.contest(await run.contestedKeys.doubt(item));
   const unclear = await recallSteps(run, each, context);
   // Another run may have continued with what this run left, for example with one half of a key pair.
-  if (unclear === null && (isComplete(each, context) || context.doubt !== null)) return 'arrived';
+  if (unclear === null && (isComplete(run.playbook, 'each', context) || context.doubt !== null)) return 'arrived';
   listFiles(run, each, context.steps);
   if (unclear !== null) return { problem: unclear };
   if (await undoSteps(run, context, afterEach)) return 'undone';
@@ -110,11 +110,12 @@ async function sourceOf(run: ItemRun, { source }: PlanItem): Promise<SourceKey |
  * True if every changing step has taken effect. The key is then in use, or soon will be. Also true if a step has
  * deleted something on purpose, because the copy that this run created may then be the only one.
  */
-export function isComplete(steps: readonly Step[], { values }: SequenceContext): boolean {
+export function isComplete(playbook: Playbook, block: 'prepare' | 'each', { values }: SequenceContext): boolean {
+  const steps = playbook[block];
   const isDone = ({ id }: Step): boolean => id in values.steps;
   return (
     steps.some((step) => step.spec.effect === 'destroy' && isDone(step)) ||
     whyFinal({ each: steps }, new Set(Object.keys(values.steps))) !== null ||
-    steps.every((step) => step.spec.effect === 'read' || isDone(step) || !mayRun(step, values))
+    steps.every((step) => step.spec.effect === 'read' || isDone(step) || whyLeftOut(step, playbook, values) !== null)
   );
 }

@@ -3,8 +3,10 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
+import { whyItemIsLeftOut } from '../../plan/steps/left-out-steps.ts';
 import { deletesSource } from '../../plan/steps/routes.ts';
 import { itemName, type PlanItem } from '../../plan-model/model.ts';
+import { workSteps } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -50,7 +52,8 @@ export type MoveItem = (item: PlanItem, onAnswered: () => void) => Promise<ItemE
  */
 export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
   const { each, afterEach } = run.playbook;
-  const sequence = new Sequence({ onFailure: 'stop', undo: true }, each, afterEach);
+  const work = workSteps(run.plan, each);
+  const sequence = new Sequence({ onFailure: 'stop', undo: true, work }, each, afterEach);
   const objectionTo = canaryObjections(run);
   return async (item, onAnswered) => {
     const withdrawn = await endIfWithdrawn(run, item, prepared);
@@ -78,6 +81,12 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       context = contextFor(null);
       const checks = each.slice(0, deletion).filter(({ id, spec }) => spec.effect === 'read' && !earlierCalls.has(id));
       for (const check of checks) context.omitStep(check);
+    }
+    // The plan could not know the outputs of `prepare`, and plans of earlier releases have not asked.
+    const reason = whyItemIsLeftOut(work, run.playbook, context.values);
+    if (reason !== null && earlierCalls.size === 0) {
+      context.explain(reason);
+      return await record(context, 'skipped', null);
     }
     if (run.isResumed && earlierCalls.size > 0) context.contest(await run.contestedKeys.doubt(item));
     const verdict = await sequence.walk(run, context).finally(() => {

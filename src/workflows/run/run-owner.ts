@@ -298,11 +298,12 @@ export class RunOwner {
     // Other machines may still use the shared objects, for example if the last owner died and this one cancels the run.
     await this.#run.owned.sharedWork?.shut(() => !this.#run.stop.isInterrupted);
     if (this.#run.stop.isInterrupted) throw new Suspension('stopped', null);
-    if (!this.#shared.isBegun) {
+    const isRecalled = !this.#shared.isBegun;
+    if (isRecalled) {
       await this.#shared.recall();
       if (this.#isCancelled) await this.#undoItems();
     }
-    await this.#shared.finish();
+    await this.#shared.finish(isRecalled && workingState(this.#state) === 'finishing');
     if (workingState(this.#state) === 'cancelling') await this.#shared.undoResults();
     const [, strays] = await allOf([this.#run.ownObjects.removeAll(), findStraySharedKeys(this.#run)]);
     await removeUnseenObjects(this.#run);
@@ -322,6 +323,9 @@ export class RunOwner {
     const arrivals = await undoItems(this.#run, this.#shared.steps);
     if (arrivals.size === 0) return;
     try {
+      const { each, afterEach } = this.#run.playbook;
+      const failure = await this.#shared.readFor([...each, ...afterEach]);
+      if (failure !== null) throw failure;
       await guardWrappingKeys(this.#run, this.#shared.steps);
     } catch (error) {
       // Without the wrapping keys no item can be finished. The run must still be able to end.

@@ -88,26 +88,41 @@ export class SharedObjects {
     for (const step of this.#run.playbook.prepare) await this.#recall(step, context);
   }
 
-  async #recall(step: Step, context: SequenceContext): Promise<void> {
-    const isOpen = ({ id }: Step): boolean => context.earlierCalls.get(id)?.state === 'open';
-    const isMissing = missingSteps(step, context.steps).length > 0;
-    if (!context.earlierCalls.has(step.id)) {
-      // An open call can be reconciled only with the outputs of the reading steps that it uses.
-      const isNeeded = this.#run.playbook.prepare.some((other) => isOpen(other) && namedSteps(other).includes(step.id));
-      if (step.spec.effect === 'read' && isNeeded)
-        await new Sequence({ onFailure: 'go-on', undo: false }, [step]).walk(this.#run, context);
-      return;
+  /**
+   * The journal has no outputs of reading steps. So after `recall`, this repeats the readings that these steps need.
+   * Resolves with the error of a reading that has failed, or with null.
+   */
+  async readFor(users: readonly Step[]): Promise<KeyferryError | null> {
+    const context = this.#context;
+    if (context === null) throw new Error('the prepare block has not been recalled');
+    const needed = new Set(users.flatMap(namedSteps));
+    const readings: Step[] = [];
+    for (const step of this.#run.playbook.prepare.toReversed()) {
+      if (step.spec.effect !== 'read' || !needed.has(step.id)) continue;
+      readings.unshift(step);
+      for (const id of namedSteps(step)) needed.add(id);
     }
+    const verdict = await new Sequence({ onFailure: 'stop', undo: false }, readings).walk(this.#run, context);
+    return verdict === 'done' ? null : context.failure;
+  }
+
+  async #recall(step: Step, context: SequenceContext): Promise<void> {
+    const call = context.earlierCalls.get(step.id);
+    if (call === undefined) return;
+    // An open call can be reconciled only with the outputs of the reading steps that it uses.
+    if (call.state === 'open') await this.readFor([step]);
+    const isMissing = missingSteps(step, context.steps).length > 0;
     // A file shows by itself what was written to it.
     const file = step.spec.leaves === undefined ? null : previewArguments(step, context.values)[step.spec.leaves];
     const unclear =
-      isOpen(step) && isMissing && typeof file !== 'string'
+      call.state === 'open' && isMissing && typeof file !== 'string'
         ? 'the values that it was created from cannot be read again'
         : await recallStep(this.#run, step, context);
     if (unclear !== null) this.#run.leftovers.add(step.target, `what step ${step.id} created`, unclear);
   }
 
-  async finish(): Promise<void> {
+  /** `isResumed` is true if an earlier process has finished all items, and this one has only recalled `prepare`. */
+  async finish(isResumed: boolean): Promise<void> {
     const { playbook, inputs } = this.#run;
     // An earlier process may have completed steps after the one that failed in this process. Their objects must be
     // deleted too.
@@ -120,6 +135,8 @@ export class SharedObjects {
     this.#forgetFailedManifests();
     const query = { scopes: ['finally'], steps: playbook.finally, item: null } as const;
     const earlierCalls = await readEarlierCalls(this.#run, query);
+    if (isResumed)
+      await this.#readForFinally(playbook.finally.filter(({ id }) => earlierCalls.get(id)?.state !== 'applied'));
     const context = new SequenceContext({
       scope: 'finally',
       item: null,
@@ -127,6 +144,15 @@ export class SharedObjects {
       earlierCalls,
     });
     await new Sequence({ onFailure: 'go-on', undo: false }, playbook.finally).walk(this.#run, context);
+  }
+
+  async #readForFinally(openSteps: readonly Step[]): Promise<void> {
+    const { plan, leftovers } = this.#run;
+    // A plan without keys leaves out the steps that only serve keys.
+    for (const step of openSteps.filter(({ id }) => plan.finally.some((line) => line.id === id))) {
+      const failure = await this.readFor([step]);
+      if (failure !== null) leftovers.add(step.target, failedStep(step), failure.message);
+    }
   }
 
   /** After a rollback, a manifest that the `finally` block has written must say how its files are encrypted now. */
@@ -152,7 +178,7 @@ export class SharedObjects {
    */
   async undoResults(): Promise<void> {
     const context = this.#context;
-    if (context === null || isComplete(this.#run.playbook.prepare, context)) return;
+    if (context === null || isComplete(this.#run.playbook, 'prepare', context)) return;
     const steps = new Set(this.#results().map(({ step }) => step));
     context.releaseObjects(({ step }) => !steps.has(step));
     await undoSteps(this.#run, context);

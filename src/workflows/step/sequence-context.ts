@@ -78,6 +78,8 @@ export class SequenceContext {
   readonly #unneededSteps: Set<string>;
   /** Steps that this process has completed. When the chain runs again, those outside the chain are skipped. */
   readonly #finishedSteps = new Set<string>();
+  /** Maps the ids of the steps that are left out to their causes. */
+  readonly #leftOutSteps = new Map<string, string>();
   readonly #attempts = new Map<string, number>();
   readonly #existingObjects: CreatedObject[] = [];
   #createdObjects: CreatedObject[] = [];
@@ -167,6 +169,7 @@ export class SequenceContext {
   completeStep(step: Step, outputs: Outputs, isOwn: boolean): void {
     this.#steps[step.id] = outputs;
     this.#finishedSteps.add(step.id);
+    this.#leftOutSteps.delete(step.id);
     if (isUndoable(step.spec)) (isOwn ? this.#createdObjects : this.#existingObjects).push({ step, outputs });
     const arrival = arrivalOf(step.spec);
     const key = arrival === null ? null : outputs[arrival.key];
@@ -182,9 +185,20 @@ export class SequenceContext {
     if (isUndoable(step.spec)) this.#createdObjects.push({ step, outputs });
   }
 
-  /** The step counts as finished, although it has no outputs in this process. */
-  omitStep({ id }: Step): void {
-    this.#finishedSteps.add(id);
+  /** Leaves out a step before the sequence reaches it. The steps that need its outputs are left out with it. */
+  omitStep(step: Step): void {
+    this.#finishedSteps.add(step.id);
+    this.leaveOut(step, `this process omits step ${step.id}`);
+  }
+
+  /** `cause` is a clause that can follow "because". */
+  leaveOut({ id }: Step, cause: string): void {
+    this.#leftOutSteps.set(id, cause);
+  }
+
+  /** Returns null if the step has run, has failed, or has not been reached. */
+  whyLeftOut(id: string): string | null {
+    return this.#leftOutSteps.get(id) ?? null;
   }
 
   forgetEarlierCall({ id }: Step): void {

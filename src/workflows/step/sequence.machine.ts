@@ -19,6 +19,8 @@ export type SequenceOutcome = (typeof VERDICTS)[number];
 
 export const SEQUENCE_EVENTS = [
   'step.done',
+  'step.left-out',
+  'work.left-out',
   'step.skip',
   'step.retry',
   'step.failed',
@@ -65,7 +67,7 @@ const stepState = (step: string): string => `work:${step}`;
 function stepStates(
   prefix: string,
   step: string,
-  to: { next: string; failed: string; attention: string; skipped: string; renew?: string },
+  to: { next: string; failed: string; attention: string; skipped: string; unworked: string; renew?: string },
 ): [string, StateConfig][] {
   const name = (kind: string): string => `${kind}:${prefix}${step}`;
   const entry = (params: Effect): StateConfig['entry'] => ({ type: 'effect', params });
@@ -76,6 +78,8 @@ function stepStates(
         entry: entry({ do: 'step', step }),
         on: {
           'step.done': to.next,
+          'step.left-out': to.next,
+          'work.left-out': to.unworked,
           'step.skip': to.skipped,
           'step.retry': name('wait'),
           'step.failed': to.failed,
@@ -109,6 +113,8 @@ function stepStates(
  *        │ step.unknown ▶ reconcile:<step>   wait:<step>:      wait until the next attempt
  *        │ step.retry   ▶ wait:<step>        undo:             delete what a failed item created
  *        │ step.renew   ▶ work:<the step that requests the expired input again>
+ *        │ step.left-out ▶ next
+ *        │ work.left-out ▶ undo-unused       undo-unused:      delete what was created for work that is left out
  */
 export function sequenceStates(spec: SequenceSpec): SequenceStates {
   const states: Record<string, StateConfig> = {};
@@ -133,6 +139,7 @@ export function sequenceStates(spec: SequenceSpec): SequenceStates {
         failed: goOn ? next : failed,
         attention: goOn ? next : startOfAfter('attention'),
         skipped: goOn ? next : startOfAfter('skipped'),
+        unworked: spec.undo ? 'undo-unused' : startOfAfter('skipped'),
         ...(restart === undefined ? {} : { renew: stepState(restart) }),
       }),
     );
@@ -142,12 +149,16 @@ export function sequenceStates(spec: SequenceSpec): SequenceStates {
       entry: { type: 'effect', params: { do: 'undo' } },
       on: { undone: startOfAfter('failed'), 'undo.failed': startOfAfter('attention') },
     };
+    states['undo-unused'] = {
+      entry: { type: 'effect', params: { do: 'undo' } },
+      on: { undone: startOfAfter('skipped'), 'undo.failed': startOfAfter('attention') },
+    };
   }
   for (const verdict of VERDICTS) {
     spec.after.forEach((step, index) => {
       const following = spec.after[index + 1];
       const next = following === undefined ? endOf(verdict) : `work:${verdict}/${following}`;
-      add(stepStates(`${verdict}/`, step, { next, failed: next, attention: next, skipped: next }));
+      add(stepStates(`${verdict}/`, step, { next, failed: next, attention: next, skipped: next, unworked: next }));
     });
     states[endOf(verdict)] = { type: 'final', entry: { type: 'effect', params: { do: 'end', verdict } } };
   }

@@ -12,6 +12,7 @@
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
+import { falseCondition, whyLeftOut, whyWorkIsLeftOut } from '../../plan/steps/left-out-steps.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/steps/preview-arguments.ts';
 import { itemName } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
@@ -51,17 +52,20 @@ export type StepRun = ReconcilingRun &
 /** Errors that mean an input has expired. The steps that produced it run again where possible. */
 const EXPIRED_INPUT: ReadonlySet<ErrorCode> = new Set(['import-parameters-expired', 'quorum-token-ended']);
 
+interface SequenceOptions extends Pick<SequenceSpec, 'onFailure' | 'undo'> {
+  /** The steps that do the work of an item. If all of them are left out, the verdict is `skipped`. */
+  readonly work?: readonly Step[];
+}
+
 export class Sequence {
   readonly chain: ValueChain;
   readonly #states: SequenceStates;
   readonly #steps: ReadonlyMap<string, Step>;
+  readonly #work: readonly Step[];
 
-  constructor(
-    options: Pick<SequenceSpec, 'onFailure' | 'undo'>,
-    steps: readonly Step[],
-    afterwards: readonly Step[] = [],
-  ) {
+  constructor({ work = [], ...options }: SequenceOptions, steps: readonly Step[], afterwards: readonly Step[] = []) {
     const ids = (list: readonly Step[]): string[] => list.map((step) => step.id);
+    this.#work = work;
     this.chain = new ValueChain([...steps, ...afterwards]);
     const restarts = new ValueChain(steps).restarts();
     this.#states = sequenceStates({ ...options, steps: ids(steps), after: ids(afterwards), restarts });
@@ -90,10 +94,19 @@ export class Sequence {
     if (effect.do === 'undo') return await undo(run, context);
     const step = this.#steps.get(effect.step);
     if (step === undefined) throw new Error(`the sequence has no step ${effect.step}`);
-    if (effect.do === 'step') return await runStep(run, step, context);
+    if (effect.do === 'step') return this.#judgeWork(await runStep(run, step, context), step, context);
     if (effect.do === 'reconcile') return await reconcileCall(run, step, context);
     await Promise.race([run.clock.sleep(context.retryDelayMs), run.stop.interruption]);
     return 'timer.fired';
+  }
+
+  /** No later step may build on work that is left out, for example by deleting the source key. */
+  #judgeWork(event: SequenceEvent, step: Step, context: SequenceContext): SequenceEvent {
+    if (event !== 'step.left-out' || !this.#work.includes(step)) return event;
+    const reason = whyWorkIsLeftOut(this.#work, ({ id }) => context.whyLeftOut(id));
+    if (reason === null) return event;
+    context.explain(reason);
+    return 'work.left-out';
   }
 }
 
@@ -113,7 +126,7 @@ export async function undoSteps(
 }
 
 async function runStep(run: StepRun, step: Step, context: SequenceContext): Promise<SequenceEvent> {
-  if (!context.isToRun(step)) return 'step.done';
+  if (!context.isToRun(step)) return step.id in context.steps ? 'step.done' : 'step.left-out';
   const earlierCall = context.earlierCalls.get(step.id);
   if (earlierCall?.state === 'applied') {
     context.forgetEarlierCall(step);
@@ -128,8 +141,12 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     if (openCall !== null) return reconcileFirst(context, openCall, previewArguments(step, values));
     if (context.renewInputs(step)) return 'step.renew';
   }
-  if (missingSteps(step, context.steps).length > 0) return 'step.done';
-  if (step.when !== null && step.when.evaluate(values) !== true) return 'step.done';
+  const missing = missingSteps(step, context.steps);
+  if (missing.length > 0) return judgeMissingInput(run, step, context, missing);
+  if (step.when !== null && step.when.evaluate(values) !== true) {
+    context.leaveOut(step, falseCondition(step));
+    return 'step.left-out';
+  }
   if (context.isReadOnly && step.spec.effect !== 'read') return refuseChange(step, context);
   if (step.approval !== null) await run.approvals.pass([step]);
   try {
@@ -168,6 +185,33 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
   }
 }
 
+const isCleanUp = ({ block }: Step): boolean => block === 'after-each' || block === 'finally';
+
+/** A step is left out together with a step that it needs. Any other missing output makes it fail. */
+function judgeMissingInput(
+  { playbook }: StepRun,
+  step: Step,
+  context: SequenceContext,
+  missing: readonly string[],
+): SequenceEvent {
+  // A clean-up also follows a failure, so it takes only what exists.
+  if (isCleanUp(step)) return 'step.left-out';
+  const [inherited] = missing.flatMap((id) => context.whyLeftOut(id) ?? []);
+  const cause = inherited ?? whyLeftOut(step, playbook, context.values);
+  if (cause !== null) {
+    context.leaveOut(step, cause);
+    return 'step.left-out';
+  }
+  context.fail(
+    new KeyferryError(
+      'argument-invalid',
+      `step ${step.id} (${step.target}.${step.action}) did nothing, because it lacks the outputs of ${missing.join(' and ')}`,
+      { hint: 'Let the earlier steps run again: keyferry retry RUN' },
+    ),
+  );
+  return 'step.failed';
+}
+
 function refuseChange({ id, target, action }: Step, context: SequenceContext): SequenceEvent {
   context.explain(`the journal has no result of step ${id} (${target}.${action}) that this process can use`);
   return 'step.failed';
@@ -203,8 +247,7 @@ async function judgeFailure(
     context.explain(error.message);
     return 'step.skip';
   }
-  const isCleanUp = step.block === 'after-each' || step.block === 'finally';
-  if (!isCleanUp) {
+  if (!isCleanUp(step)) {
     context.fail(error);
     return 'step.failed';
   }

@@ -127,7 +127,7 @@ describe('the plan as a whole', () => {
       target: { capabilities: { unwrap: [] } },
     });
     expect(plan.head.blocks).toEqual([]);
-    expect(items.map((item) => item.action)).toEqual(['move', 'block', 'skip']);
+    expect(items.map((item) => item.action)).toEqual(['skip', 'block', 'skip']);
     expect(items[1]?.reason).toContain('target cannot unwrap with rsa-oaep-sha1 (it supports: none)');
   });
 
