@@ -30,6 +30,7 @@ import {
 import { type Committer, type JournalTuning, JournalWriter } from './journal-writer.ts';
 import { type NewJournal, writeNewJournal } from './new-journal.ts';
 import { APPLICATION_ID, JOURNAL_FILE, PARTIAL_FILE } from './schema.ts';
+import { UnworkedItems } from './unworked-items.ts';
 
 export interface CreateJournalOptions extends JournalTuning, Omit<NewJournal, 'clock'> {
   readonly run: string;
@@ -148,11 +149,17 @@ abstract class SqliteJournal implements Journal {
   readonly run: string;
   protected readonly file: JournalFile;
   readonly #head: Extract<Entry, { kind: 'run' }>;
+  #unworked: UnworkedItems | undefined;
 
   constructor(file: JournalFile, start: JournalStart) {
     this.run = file.run;
     this.file = file;
     this.#head = start.head;
+  }
+
+  protected get unworked(): UnworkedItems {
+    this.#unworked ??= new UnworkedItems(this.file, this.#head.plan);
+    return this.#unworked;
   }
 
   abstract append(entry: Entry): Promise<void>;
@@ -162,11 +169,11 @@ abstract class SqliteJournal implements Journal {
   abstract counts(): Counts;
 
   items(states?: readonly ItemState[], order?: ItemOrder, range?: ItemRange): AsyncIterable<StoredItem> {
-    return readItems(this.file, states, order, range);
+    return this.unworked.items(states, (stored) => readItems(this.file, stored, order, range));
   }
 
   skippedBy(): SkippedBy {
-    return readSkippedBy(this.file);
+    return this.unworked.skippedBy(readSkippedBy(this.file));
   }
 
   entries(filter?: EntryFilter): Iterable<StoredEntry> {
@@ -212,10 +219,12 @@ class WritableJournal extends SqliteJournal {
   }
 
   append(entry: Entry): Promise<void> {
+    if (entry.kind === 'item') this.unworked.forget(entry.item);
     return this.#writer.append(entry);
   }
 
   note(entry: Entry): void {
+    if (entry.kind === 'item') this.unworked.forget(entry.item);
     this.#writer.note(entry);
   }
 
@@ -228,7 +237,7 @@ class WritableJournal extends SqliteJournal {
   }
 
   counts(): Counts {
-    return this.#writer.counts();
+    return this.unworked.counts(this.#writer.counts());
   }
 
   override async verifyChain(): Promise<VerifiedChain> {
@@ -248,7 +257,7 @@ class WritableJournal extends SqliteJournal {
 class ReadOnlyJournal extends SqliteJournal {
   /** Reads the counts from the file each time, because the owner may be running. */
   counts(): Counts {
-    return readCounts(this.file);
+    return this.unworked.counts(readCounts(this.file));
   }
 
   async append(): Promise<never> {

@@ -1,0 +1,24 @@
+#
+# Simulated devices for hsm-to-hsm.yaml. No real HSM is used, and every plan, run and report says so. For a real device, use the PKCS#11
+# module of its vendor:
+#
+#   source:
+#     adapter: pkcs11
+#     driver: pkcs11
+#     module: /usr/lib/softhsm/libsofthsm2.so
+#     token: old-token
+#     pin: { env: SOURCE_PIN }      # never the PIN itself, but where to find it: env, file, command or prompt
+devices:
+  source:
+    adapter: pkcs11
+    driver: simulated
+    state: simulated/source
+  target:
+    adapter: pkcs11
+    driver: simulated
+    state: simulated/target
+
+# Two approvers must sign before keyferry destroys old keys. Each gives you a public key (RSA or EC, in PEM).
+# approvers:
+#   alice: { public-key: alice.pem }
+#   bob: { public-key: bob.pem }
