@@ -10,7 +10,8 @@ import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
-import type { PlanHead } from '../plan-model/model.ts';
+import { lastingEffectLines } from '../plan-model/effects.ts';
+import { hasOwnPlaybook, type PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import type { Step } from '../playbook/model.ts';
 import { readRegularFile } from '../storage/read-file.ts';
@@ -107,6 +108,19 @@ function quotedTrust({ trustStatements = [] }: PlanHead): readonly string[] {
   return more === 0 ? quoted : [...quoted, `The plan has ${more} more of these statements.`];
 }
 
+/** Some devices sign only a few kilobytes. */
+const EFFECT_CHARACTERS = 800;
+
+/**
+ * Returns the effects that the name of the playbook does not tell, or an empty text. For a shipped playbook, these are
+ * the effects with users or tags.
+ */
+export function effectsToSign(plan: PlanHead): string {
+  const effects = plan.effects?.filter(({ rights }) => hasOwnPlaybook(plan) || rights !== undefined);
+  const text = plainAscii(lastingEffectLines(effects).join('. '));
+  return text.length > EFFECT_CHARACTERS ? `${text.slice(0, EFFECT_CHARACTERS)}... (the plan has the rest)` : text;
+}
+
 /** `labels` are those of the first items that the plan processes. */
 export function subjectOf(
   { target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'approval'>>,
@@ -128,7 +142,8 @@ export function subjectOf(
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
   };
-  const lines = linesToSign(fields, sentences);
+  const effects = effectsToSign(plan);
+  const lines = linesToSign(effects === '' ? fields : { ...fields, effects }, sentences);
   if (sentences.length === 0) return { ...fields, lines };
   return { ...fields, statement: sentences.map(plainAscii).join(' -- '), lines };
 }

@@ -12,6 +12,7 @@ import { listedName, rowFinder } from '../plan/selection/listed-keys.ts';
 import { isInWave } from '../plan/selection/read-key-list.ts';
 import { type Listing, namedKey } from '../plan-model/key-list.ts';
 import {
+  effectsOfStage,
   type MigrationPlan,
   mayExpose,
   type OtherObject,
@@ -245,7 +246,8 @@ export function planDocument({ head, stages }: MigrationPlan): MigrationDocument
     const promised = new Set(promisedItems(stage));
     const items = plan.items.map((item) => (promised.has(item) ? { ...item, action: 'move' as const } : item));
     const expected = { ...plan.head, summary: summaryOf(items), exposesPlaintext: mayExpose(stage) };
-    return stageDocument(stage, { head: expected, items });
+    const document = stageDocument(stage, { head: expected, items });
+    return { ...document, effects: effectsOfStage(stage) };
   });
   const { migration, from, to, wave, digest, devices } = head;
   const simulated = devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name);

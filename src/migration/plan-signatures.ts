@@ -12,7 +12,15 @@ import {
   storeSignature,
 } from '../approvals/plan-requests.ts';
 import { approvalRefused, requirePinnedKey, type SubmittedSignature } from '../approvals/signature.ts';
-import { ascii, expiryAfter, expiryText, hasExpired, linesToSign, planStatementText } from '../approvals/statement.ts';
+import {
+  ascii,
+  effectsToSign,
+  expiryAfter,
+  expiryText,
+  hasExpired,
+  linesToSign,
+  planStatementText,
+} from '../approvals/statement.ts';
 import { quantity } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
@@ -159,7 +167,7 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const keys = ascii(working.map(({ text }) => text).join('; ')) || 'none';
   const sentences = [
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
-    ...working.map(({ stage }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)}`),
+    ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
     `No key on ${head.from} is switched off or destroyed.`,
   ];
   const lines = linesToSign({ action, playbooks: playbook, devices, work: keys }, sentences);

@@ -17,6 +17,8 @@ export interface EffectKind extends Pick<PredictedEffect, 'what' | 'how'> {
   readonly device: string | null;
   /** True if a condition decides about the effect, and only the run can evaluate it. */
   readonly isUncertain?: true | undefined;
+  /** Says who gets the use of the key, and which tags it gets. */
+  readonly rights?: string | undefined;
 }
 
 export type Effect = EffectKind & EffectName;
@@ -32,19 +34,29 @@ export interface CountedEffect extends EffectKind, EffectName {
 export interface ItemEffect extends Partial<EffectName> {
   /** The position in the `effects` of the head. */
   readonly kind: number;
+  /** Set if the head does not have the rights of this item. */
+  readonly rights?: string | undefined;
 }
 
 export function effectsOfItem(
   item: { readonly label: string; readonly effects?: readonly ItemEffect[] | undefined },
   kinds: readonly CountedEffect[] = [],
 ): readonly Effect[] {
-  return (item.effects ?? []).flatMap(({ kind, name = item.label, id }) => {
+  return (item.effects ?? []).flatMap(({ kind, name = item.label, id, rights }) => {
     const counted = kinds[kind];
     if (counted === undefined) return [];
     const { fate, device, what, how, isUncertain } = counted;
-    return { fate, device, what, name, id, how, isUncertain };
+    return { fate, device, what, name, id, how, isUncertain, rights: rights ?? counted.rights };
   });
 }
+
+/** Returns the lasting keys that an item gets on devices, without the public keys of pairs. */
+export const newKeysOf: typeof effectsOfItem = (item, kinds) =>
+  effectsOfItem(item, kinds).filter(({ fate, what }) => fate === 'created' && KEY_NOUNS.includes(what));
+
+const KEY_NOUNS: readonly string[] = ['key', 'secret key', 'private key'];
+
+export const LATER_EFFECTS = 'Not predicted: the effects that depend on an earlier stage';
 
 export const CANARY = 'throw-away key';
 
@@ -57,7 +69,7 @@ const FATES: Readonly<Record<Effect['fate'], string>> = {
   temporary: 'Only during the run',
 };
 
-const UNKNOWN = 'known only during the run';
+export const UNKNOWN = 'known only during the run';
 
 const headingOf = ({ fate, device }: EffectKind): string => `${FATES[fate]}${device === null ? '' : ` on ${device}`}`;
 
@@ -67,12 +79,15 @@ function nameInWords({ name, id }: EffectName): string {
 }
 
 function effectInWords(effect: Effect, many: number): string {
-  const { what, how, isUncertain } = effect;
+  const { what, how, isUncertain, rights } = effect;
   const nouns = many === 1 ? what : `${what}${what.endsWith('s') ? 'es' : 's'}`;
   const example = `${nameInWords(effect)}${many > 1 && effect.name !== null ? ', …' : ''}`;
   const objects = `${isUncertain ? 'at most ' : ''}${count(many)} ${nouns} (${example})`;
-  return how === undefined ? objects : `${objects}: ${how}`;
+  return `${objects}${how === undefined ? '' : `: ${how}`}${rights === undefined ? '' : `, with ${rights}`}`;
 }
+
+export const lastingEffectLines: typeof effectLines = (effects = []) =>
+  effectLines(effects.filter(({ fate }) => fate !== 'temporary'));
 
 /** Returns one line for each fate and device, such as `Created on target: 3 secret keys (app-0001, …)`. */
 export function effectLines(effects: readonly (Effect & { readonly count?: number })[] = []): readonly string[] {

@@ -5,6 +5,7 @@
 import { quotedPath } from '../encoding/shell-word.ts';
 import { type KeyRecord, keyKind } from '../keys/key-record.ts';
 import { isConverting, type StageName } from '../playbook/stages.ts';
+import { LATER_EFFECTS, lastingEffectLines } from './effects.ts';
 import type { KeyRow, Listing } from './key-list.ts';
 import type { Plan, PlanDevice, PlanItem } from './model.ts';
 
@@ -87,6 +88,11 @@ export function promisedItems({ plan, waiting }: Pick<SavedStage, 'plan' | 'wait
 }
 
 export const sizeOf = (stage: SavedStage): number => stage.oldKeys?.length ?? promisedItems(stage).length;
+
+export const effectsOfStage = ({ plan, waiting }: SavedStage): readonly string[] => [
+  ...lastingEffectLines(plan.head.effects),
+  ...(waiting.length > 0 ? [LATER_EFFECTS] : []),
+];
 
 /** The plan of files that still wait for their new keys cannot know yet that it needs plaintext. */
 export const mayExpose = ({ name, plan, waiting }: SavedStage): boolean =>

@@ -10,7 +10,7 @@ import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
-import type { CountedEffect, ItemEffect } from './effects.ts';
+import { type CountedEffect, type ItemEffect, newKeysOf } from './effects.ts';
 import type { Listing } from './key-list.ts';
 import { releaseField } from './release-field.ts';
 import { trialSentences } from './trial-sentences.ts';
@@ -276,6 +276,19 @@ export interface PlanHead {
 
 export const playbookFileText = ({ path, isShipped }: PlaybookFile): string =>
   isShipped ? `${basename(path)}, which comes with keyferry` : path;
+
+/** The name of a shipped playbook says what it does. For any other playbook, only the effects say that. */
+export const hasOwnPlaybook = ({ playbookFile }: PlanHead): boolean => playbookFile?.isShipped === false;
+
+/** Returns the label and the id that the key of an item gets, from a list of keys or from the steps of the playbook. */
+export function newNameOf(item: PlanItem, head: PlanHead): Listing['newName'] {
+  const { source, label } = item;
+  if (source.kind !== 'key') return undefined;
+  const [key] = hasOwnPlaybook(head) ? newKeysOf(item, head.effects) : [];
+  const ownLabel = typeof key?.name === 'string' && key.name !== label && { label: key.name };
+  const ownId = typeof key?.id === 'string' && key.id !== source.record.id && { id: key.id };
+  return ownLabel || ownId ? { ...source.newName, ...ownLabel, ...ownId } : source.newName;
+}
 
 export const unusedFileNotes = (file: PlaybookFile | undefined): readonly string[] =>
   (file?.unused ?? []).map(

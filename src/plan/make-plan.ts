@@ -17,6 +17,7 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { roomWarnings } from './forecast/disk-room.ts';
 import { estimate, fileEstimate } from './forecast/estimate.ts';
+import { sharedNameWarnings } from './forecast/shared-names.ts';
 import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
@@ -165,8 +166,10 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ? undefined
       : await (await import('./retirement/working-keys.ts')).workingKeysIn(stated, { playbook, devices, ledger });
   const unanswered = await unansweredIn(items, options, ledger);
+  const countedEffects = effects.counted(openSteps, effective.canary === null ? 0 : sentCanaries);
   const notable = [
     ...notes,
+    ...sharedNameWarnings(items, countedEffects),
     ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
     ...trustStatements,
@@ -230,7 +233,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ...(workingKeys === undefined ? {} : { workingKeys }),
     ...(hasGrounds(counter.grounds) && { grounds: [...groundsInWords(counter.grounds), ...unanswered] }),
     ...(differences.length === 0 ? {} : { differences }),
-    effects: effects.counted(openSteps, effective.canary === null ? 0 : sentCanaries),
+    effects: countedEffects,
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
     ...(inventory === undefined ? {} : { inventory }),

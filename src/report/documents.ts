@@ -97,6 +97,8 @@ export interface PlannedEffect {
   readonly name: string | null;
   /** Set if the playbook or a list of keys chooses the id. Null if only the run can know it. */
   readonly id?: string | null | undefined;
+  /** Says who gets the use of the key, and which tags it gets. */
+  readonly rights?: string | undefined;
   /** Describes a change. */
   readonly how?: string | undefined;
   /** True if a condition decides about the effect, and only the run can evaluate it. */
@@ -398,6 +400,12 @@ export interface StageDocument {
   readonly mechanisms: Readonly<Record<string, number>>;
   readonly trials: readonly Trial[];
   readonly differences: readonly string[];
+  /** Sentences about the objects and files that the stage creates, changes or destroys for good. */
+  readonly effects?: readonly string[];
+  /** True if the playbook of the stage does not come with keyferry. */
+  readonly isOwnPlaybook?: true;
+  /** True if only the keys that an earlier stage creates can show whether this stage needs plaintext. */
+  readonly mayExposePlaintext?: true;
   /** The notes of the plan about the keys that move, such as a part of a key that stays behind. */
   readonly notes: readonly string[];
   /** Sentences about what cannot be undone, such as copies that become non-exportable. */

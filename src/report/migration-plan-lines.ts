@@ -5,6 +5,7 @@ import { compareNames } from '../encoding/wording.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { locatorName } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
+import { effectsOfItem, lastingEffectLines } from '../plan-model/effects.ts';
 import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
 import {
   type MigrationPlan,
@@ -14,7 +15,7 @@ import {
   type SavedStage,
   sizeOf,
 } from '../plan-model/migration-plan.ts';
-import type { PlanItem } from '../plan-model/model.ts';
+import { hasOwnPlaybook, newNameOf, type PlanItem } from '../plan-model/model.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { isConverting, isReplacing } from '../playbook/stages.ts';
 import { labelOf, withoutOwnName } from './page.ts';
@@ -29,6 +30,8 @@ export interface ObjectLine extends Record<'label' | 'newName' | 'type' | 'wave'
   isReplaced?: true;
   /** The files that are encrypted under the key. */
   files: readonly string[];
+  /** Sentences about what playbooks of the operator do with the object. */
+  effects?: readonly string[];
 }
 
 interface Words {
@@ -77,7 +80,7 @@ function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: Migrat
 
 /** For the page of a plan, and for the text that its approvers sign. */
 export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): string {
-  const renamed = promisedItems(stage).filter(({ source }) => source.kind === 'key' && source.newName).length;
+  const renamed = promisedItems(stage).filter((item) => newNameOf(item, stage.plan.head)).length;
   const { all, noun = nounOf(stage.plan.head) } = wordsOf(stage, head);
   const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
   const plaintext = mayExpose(stage) ? ' This stage uses plaintext on the operator’s computer.' : '';
@@ -131,10 +134,17 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
         });
       const line = lines.get(name);
       if (line?.fate === 'work' && fate === 'work' && isReplacing(stage.name)) line.isReplaced = true;
+      if (line?.fate === 'work' && fate === 'work' && hasOwnPlaybook(stage.plan.head)) addEffects(line, item, stage);
     }
     for (const line of (stage.oldKeys ?? []).flatMap((name) => lines.get(name) ?? [])) line.what += `, ${one}`;
   }
   return [...lines.values()].sort((one, other) => compareNames(one.label, other.label));
+}
+
+function addEffects(line: ObjectLine, item: PlanItem, { name, plan: { head } }: SavedStage): void {
+  line.effects = [...(line.effects ?? []), ...lastingEffectLines(effectsOfItem(item, head.effects))];
+  // No application uses the copy on an escrow device.
+  if (name !== 'escrow') line.newName = listed({ newName: newNameOf(item, head) }).newName;
 }
 
 function whyOf(item: PlanItem, stage: SavedStage, from: string): string {

@@ -9,8 +9,14 @@ import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { finalSentences, notableDifferences } from '../plan/forecast/highlights.ts';
 import { wavesOf } from '../plan/selection/read-key-list.ts';
-import { type MigrationPlan, mayExpose, type SavedStage, sizeOf } from '../plan-model/migration-plan.ts';
-import { mechanismSentences } from '../plan-model/model.ts';
+import {
+  effectsOfStage,
+  type MigrationPlan,
+  mayExpose,
+  type SavedStage,
+  sizeOf,
+} from '../plan-model/migration-plan.ts';
+import { hasOwnPlaybook, mechanismSentences } from '../plan-model/model.ts';
 import { EXPOSED, nounOf } from '../plan-model/work.ts';
 import { backingOut } from './backing-out.ts';
 import { simulatedNote } from './html.ts';
@@ -43,7 +49,10 @@ const countOf = (lines: readonly ObjectLine[], result: Result): number =>
 const REASONS = 4;
 
 function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): Markup {
-  const sentences = working.map((stage) => html`<li>${stageInWords(stage, head)}</li>`);
+  const sentences = working.map((stage) => {
+    const effects = hasOwnPlaybook(stage.plan.head) ? bullets(effectsOfStage(stage)) : '';
+    return html`<li>${stageInWords(stage, head)}${effects}</li>`;
+  });
   return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}${working.length > 1 ? ', in these stages' : ''}.</p>
 ${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sentences}</ol>`}
 <p>No key on ${head.from} is switched off or destroyed. That is a later decision, which this plan does not cover.</p>`;
@@ -113,10 +122,12 @@ function blocksOf({ stages }: MigrationPlan, lines: readonly ObjectLine[]): read
   return [...new Set(whole.map((reason) => `${capitalised(reason)}.`)), ...reasonsOf(lines, 'blocked')];
 }
 
-function stageDetails({ plan: { head } }: SavedStage, at: number): Markup {
+function stageDetails(stage: SavedStage, at: number): Markup {
+  const { head } = stage.plan;
   const inputs = Object.entries(head.inputs).filter(([, value]) => value !== '');
   return html`<h3>${at + 1}. ${head.title} (${head.playbook})</h3>${stepsOf(head)}${facts([
     ['Inputs', inputs.length === 0 ? ['none'] : inputs.map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
+    ['Effects', effectsOfStage(stage)],
     ['Notes', [...mechanismSentences(head), ...head.warnings.map((warning) => `${capitalised(warning)}.`)]],
   ])}`;
 }
@@ -197,13 +208,14 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
     Wave: line.wave,
     Owner: line.owner,
     'What happens': line.what,
+    Effects: line.effects?.join('. ') ?? '',
     Why: line.why,
     Files: line.files.length === 0 ? '' : namesAndMore(line.files, 5),
   });
   const used = new Set(['Name']);
   for (const line of lines) for (const [name, cell] of Object.entries(cellsOf(line))) if (cell !== '') used.add(name);
-  const columns = ['Name', 'New name', 'Type', 'Wave', 'Owner', 'What happens', 'Why', 'Files'].filter((name) =>
-    used.has(name),
+  const columns = ['Name', 'New name', 'Type', 'Wave', 'Owner', 'What happens', 'Effects', 'Why', 'Files'].filter(
+    (name) => used.has(name),
   );
   const rowOf = (line: ObjectLine) => {
     const cells = cellsOf(line);

@@ -11,6 +11,7 @@ import { migrationPlanPage } from '../../report/migration-plan-page.ts';
 import { withCarried } from '../../report/open-work-json.ts';
 import { showPage } from '../output-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN, showTable } from '../views/item-table.ts';
@@ -75,8 +76,11 @@ async function show(
   if (options.html !== undefined) await showPage(screen, migrationPlanPage(plan), options.html);
 }
 
-function showObjects(screen: Screen, plan: MigrationPlan): Promise<void> {
+async function showObjects(screen: Screen, plan: MigrationPlan): Promise<void> {
   const columns = [LABEL, { title: 'NEW NAME' }, { title: 'TYPE' }, { title: 'WHAT HAPPENS' }, REASON_COLUMN];
-  const rows = objectLines(plan).map(({ label, newName, type, what, why }) => [label, newName, type, what, why]);
-  return showTable(screen, columns, rows);
+  const lines = objectLines(plan);
+  const rows = lines.map(({ label, newName, type, what, why }) => [label, newName, type, what, why]);
+  await showTable(screen, columns, rows);
+  for (const { label, effects = [] } of lines)
+    for (const effect of effects) await screen.result(escapeControls(`${label}: ${effect}`));
 }

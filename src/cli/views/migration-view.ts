@@ -6,6 +6,7 @@ import { firstNames } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { amountOf, willExpose } from '../../migration/planned-stages.ts';
 import { isWorkLeftOut, lacksSubject } from '../../plan-model/causes.ts';
+import { LATER_EFFECTS } from '../../plan-model/effects.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
 import { isConverting } from '../../playbook/stages.ts';
@@ -25,6 +26,7 @@ export interface MigrationViewOptions {
   readonly asks?: readonly string[] | undefined;
   /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
   readonly verbose?: boolean;
+  readonly items?: boolean | undefined;
 }
 
 /** `first` stands directly below the title. */
@@ -95,6 +97,12 @@ function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationV
   if (stage.stage === 'cut-over' && !cutOver) details.push('needs --cut-over');
   if (quorum > 0) details.push(`waits for ${quantity(quorum, 'signature')}`);
   return `  ${isLater ? 'then ' : ''}${stageWork(stage)} (${details.join(', ')})`;
+}
+
+/** The line of a shipped playbook says enough, unless the operator asks for more. */
+function effectsOf({ effects = [], isOwnPlaybook, isLater }: StageDocument, options: MigrationViewOptions): string[] {
+  if (!isOwnPlaybook && !options.verbose && !options.items) return [];
+  return [...effects, ...(isLater ? [LATER_EFFECTS] : [])].map((line) => `    ${line}`);
 }
 
 export function stageWork(stage: StageDocument): string {
@@ -190,7 +198,7 @@ export async function showMigrationPlan(
   );
   notes.push(...obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials]))));
   const work = [
-    ...working.map((stage) => escapeControls(stageLine(stage, options))),
+    ...working.flatMap((stage) => [stageLine(stage, options), ...effectsOf(stage, options)].map(escapeControls)),
     // These steps have work even if they change no key.
     ...plan.stages.flatMap(unchangedLines),
   ];

@@ -14,6 +14,7 @@ import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { createdKeys, declaredEffects, existingObject, type NamedObject, type PreviewedCall } from './predict-call.ts';
+import { rightsOf } from './rights.ts';
 
 type Context = Pick<PreviewContext, 'playbook' | 'devices' | 'planScope'>;
 type Changeable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
@@ -30,6 +31,10 @@ interface Walk {
   mayBeSkipped?: true;
 }
 
+/** Users and tags can differ for every key, so the head of a plan names only this many combinations. */
+const MAX_RIGHTS = 6;
+const OTHER_RIGHTS = 'other users or tags, which the items of the plan show';
+
 const newWalk = (scope: Scope): Walk => ({ scope, effects: [], keys: new Map(), steps: new Map() });
 
 export class EffectCounter {
@@ -38,6 +43,7 @@ export class EffectCounter {
   readonly #temporarySteps: ReadonlySet<Step>;
   readonly #transportSteps: ReadonlySet<Step>;
   readonly #kinds = new Map<string, { readonly kind: number; readonly counted: Changeable<CountedEffect> }>();
+  readonly #namedRights = new Set<string>();
   #previous: readonly ItemEffect[] = [];
 
   constructor(context: Context) {
@@ -58,7 +64,12 @@ export class EffectCounter {
     const walk = newWalk(scope);
     for (const call of calls) this.#follow(call, walk);
     const effects = walk.effects.map(({ effect }): ItemEffect => {
-      const stored: Changeable<ItemEffect> = { kind: this.#count(effect) };
+      const { rights } = effect;
+      if (rights !== undefined && this.#namedRights.size < MAX_RIGHTS) this.#namedRights.add(rights);
+      const stored: Changeable<ItemEffect> =
+        rights === undefined || this.#namedRights.has(rights)
+          ? { kind: this.#count(effect) }
+          : { kind: this.#count({ ...effect, rights: OTHER_RIGHTS }), rights };
       if (effect.name !== label) stored.name = effect.name;
       if (effect.id !== undefined) stored.id = effect.id;
       return stored;
@@ -78,8 +89,8 @@ export class EffectCounter {
   }
 
   #count(effect: Effect): number {
-    const { fate, device, what, how, isUncertain } = effect;
-    const text = [fate, device, what, how, isUncertain].join('\n');
+    const { fate, device, what, how, isUncertain, rights } = effect;
+    const text = [fate, device, what, how, isUncertain, rights].join('\n');
     let entry = this.#kinds.get(text);
     if (entry === undefined) {
       entry = { kind: this.#kinds.size, counted: { ...effect, count: 0, isOfItems: true } };
@@ -119,7 +130,10 @@ export class EffectCounter {
     walk.steps.set(step.id, isCertain);
     if (step.otherwise === 'skip' && isNotYet(call.args.key)) walk.mayBeSkipped = true;
     if (step.spec.effect === 'read' || findings.some(({ level }) => level === 'duplicate')) return;
-    for (const effect of this.#effectsOf(call, walk)) {
+    const effects = this.#effectsOf(call, walk);
+    const rights = rightsOf(call);
+    if (rights !== undefined && effects[0] !== undefined) effects[0].rights = rights;
+    for (const effect of effects) {
       if (!isCertain || walk.mayBeSkipped) effect.isUncertain = true;
       walk.effects.push({ step, effect });
     }
