@@ -28,6 +28,7 @@ import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { provesCopy } from './steps/comparisons.ts';
+import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { provingService, stepsBefore } from './steps/gated-steps.ts';
 import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
@@ -297,6 +298,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
       for (const problem of problems) block(draft, problem);
     });
   }
+  blockContradictions(drafts, context);
   await tryRoutes(drafts, context);
   for (const step of context.playbook.afterEach) {
     const moving = drafts.filter((draft) => draft.action === 'move');
@@ -311,6 +313,17 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
     for (const { action, scope, reasons } of drafts) {
       const isLeft = action === 'duplicate' && scope.item !== undefined && mayRun(step, scope);
       if (isLeft) addOnce(reasons, 'its file still holds the key in plaintext');
+    }
+  }
+}
+
+/** plan-findings.ts has the contradictions that concern the whole plan. */
+function blockContradictions(drafts: readonly Draft[], { playbook }: PreviewContext): void {
+  for (const contradiction of contradictionsIn(playbook)) {
+    if (contradiction.step.block !== 'each' || contradiction.sparesFirstItem) continue;
+    for (const draft of drafts.filter(isOpen)) {
+      const problem = problemOf(contradiction, playbook, draft.scope);
+      if (problem !== null) block(draft, problem);
     }
   }
 }

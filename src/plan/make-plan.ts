@@ -18,7 +18,7 @@ import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts
 import { roomWarnings } from './forecast/disk-room.ts';
 import { estimate, fileEstimate } from './forecast/estimate.ts';
 import { sharedNameWarnings } from './forecast/shared-names.ts';
-import { type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
+import { contradictionFindings, type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
 import { trustStatementsIn, trustWarnings, unansweredIn } from './retirement/replaced-signers.ts';
@@ -146,6 +146,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const findings = await planFindings(context, options.approvers, exposesPlaintext);
   const around = await options.lookAround?.();
   const summary = summaryOf(items);
+  const contradictions = contradictionFindings(context, summary.move);
   const shareOf = (step: Step): number => (stepCounts.get(step) ?? 0) / Math.max(1, summary.move);
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, context.planScope, devices, shareOf);
   const possibleLines = (steps: Playbook['each']) => lines(steps.filter((step) => mayRun(step, context.planScope)));
@@ -205,6 +206,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...(exposesPlaintext && pin?.mayExpose === false ? ['it now needs plaintext, and the saved plan does not'] : []),
       ...(hasOwn ? findings.canaryBlocks : []),
       ...findings.blocks,
+      ...contradictions.blocks,
       ...(around?.blocks ?? []),
       ...emptyPlanBlocks(playbook, { summary, each }),
     ],
@@ -217,6 +219,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...notable,
       ...(around?.warnings ?? []),
       ...findings.warnings,
+      ...contradictions.warnings,
       ...warnings,
       ...(await roomWarnings(items, playbook)),
       ...openDataWarnings({ playbook, inputs, items }, ledger),

@@ -9,6 +9,7 @@ import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings } from './retirement/gate-findings.ts';
 import { uncomparedArrival } from './steps/comparisons.ts';
+import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { mayRun, previewArguments } from './steps/preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
 import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
@@ -89,6 +90,22 @@ async function previewOnce(step: Step, context: PreviewContext): Promise<readonl
     }
     throw error;
   }
+}
+
+/**
+ * Returns the contradictions that belong to no single item. One in a clean-up step fails no item, so it is a warning.
+ * `moves` is the number of items that move.
+ */
+export function contradictionFindings({ playbook, planScope }: PreviewContext, moves: number): PlanFindings {
+  const [blocks, warnings]: [string[], string[]] = [[], []];
+  const passes = moves + (playbook.canary === null ? 0 : 1);
+  for (const contradiction of contradictionsIn(playbook)) {
+    const { step, sparesFirstItem } = contradiction;
+    if (sparesFirstItem ? passes < 2 : step.block === 'each') continue;
+    const problem = problemOf(contradiction, playbook, planScope);
+    if (problem !== null) (step.block === 'prepare' || step.block === 'each' ? blocks : warnings).push(problem);
+  }
+  return { blocks, warnings };
 }
 
 function quorumProblems(playbook: Playbook, approvers: Approvers, scope: Scope): string[] {

@@ -68,6 +68,29 @@ describe('validate', () => {
   });
 });
 
+describe('a contradiction shows in validate, and blocks the plan', () => {
+  const deletion = '  - { do: classic.delete-key, with: { key: "${{ steps.wrapper.key }}" } }\n';
+  const pair = '  - { id: other, do: cluster.generate-rsa-key-pair, with: { purpose: wrapping, label: other } }\n';
+  const withMechanisms = MAIN.replace(/^ {6}mechanism: .*\n/gm, '')
+    .replace('      wrapping-key:', '      mechanism: rsa-oaep-sha1\n$&')
+    .replace('      unwrapping-key:', '      mechanism: rsa-oaep-sha256\n$&');
+
+  test.each([
+    ['the same mechanism', withMechanisms],
+    ['use the private key', MAIN.replace('steps.pair.private_key', 'steps.pair.public_key')],
+    ['use one pair', MAIN.replace('\nprepare:\n', `$&${pair}`).replace('pair.private_key', 'other.private_key')],
+    ['needs a wrapped key', MAIN.replace('steps.wrapped.data', 'steps.public.pem')],
+    ['expects the source key', MAIN.replace(/key }}(?="\s+wrapping-key)/, 'steps.wrapper.key }}')],
+    ['after its last use', MAIN.replace('\neach:\n', `$&${deletion}`)],
+    ['move the deletion to finally', MAIN.replace('\nfinally:', '\nafter-each:')],
+  ])('%s', async (words, text) => {
+    const fixture = await withKeys(text);
+    expect((await fixture.keyferry('validate', 'mine.yaml')).stdout).toContain(words);
+    const { code, stdout } = await fixture.keyferry('plan', 'mine.yaml');
+    expect([code, stdout]).toEqual([3, expect.stringContaining(words)]);
+  });
+});
+
 describe('a comparison', () => {
   test.each([
     ['steps.arrived.key', 'key', true],

@@ -3,6 +3,7 @@ import { BUILT_IN_ROLES, COMPARISON } from '../../device/built-in/built-ins.ts';
 import type { Problems } from '../../errors/problems.ts';
 import type { Expression, Playbook, Step } from '../../playbook/model.ts';
 import { uncomparedArrival } from './comparisons.ts';
+import { contradictionsIn, problemOf } from './contradictions.ts';
 import { createsTransportKey, isOutputOf, keyRemovals } from './own-keys.ts';
 
 /** A device uses the keys in these arguments. Others, such as `like`, only describe a key of another device. */
@@ -22,6 +23,10 @@ export function warnOfSteps(playbook: Playbook, warnings: Problems): void {
       'no step compares this copy with its source key',
       `add ${COMPARISON}, with "\${{ key }}" as source and the key of this step as target`,
     );
+  for (const contradiction of contradictionsIn(playbook)) {
+    const problem = problemOf(contradiction, playbook, { inputs: {}, steps: {} });
+    if (problem !== null) warnings.add(contradiction.step.place, problem);
+  }
 }
 
 function expressionOf(step: Step, argument: string): Expression | undefined {
