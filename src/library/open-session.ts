@@ -94,7 +94,8 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         dryRun: Boolean(given.dryRun),
       };
       const confirm = (plan: MigrationDocument) => requireYes(each, given.confirm, () => plan);
-      const { document, exitCode } = await work(each.caller, options, { confirm, follow: each.follow });
+      const callbacks = { confirm, follow: each.follow, pausesIfInterrupted: true };
+      const { document, exitCode } = await work(each.caller, options, callbacks);
       return asJson({ ...document, error: document.error && withLibraryHint(document.error), exitCode });
     });
 

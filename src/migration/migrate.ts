@@ -25,7 +25,7 @@ import { type MigrationDraft, missingSignatures, partsOf, partsOfPlan, planMigra
 import type { GivenConsents } from './planned-stages.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
-import { conclude, type Ending, type MigrationResult, type Parts, planToConfirm } from './result.ts';
+import { conclude, type Ending, interruptedParts, type MigrationResult, type Parts, planToConfirm } from './result.ts';
 import { keepCertificates, makeFoldersOfBlocked, runStages } from './run-stages.ts';
 import type { SavedPlan } from './saved-plan.ts';
 import { sharingStages } from './sharing.ts';
@@ -44,6 +44,8 @@ export interface MigrateOptions extends MigrationOptions, GivenConsents {
 
 export interface MigrationCallbacks {
   readonly follow: Follow;
+  /** If true, an interruption after the first run gives the state `paused`, and is not thrown. */
+  readonly pausesIfInterrupted?: boolean;
   /** Called if there is work, and once more before keys are shared. If it rejects, no new run starts. */
   readonly confirm?: ((plan: MigrationDocument) => Promise<void>) | undefined;
   /** Called before the cut-over of this many keys is recorded. Absent: the option `cutOver` alone says so. */
@@ -70,7 +72,16 @@ export async function migrate(
 
 async function migrateInPool(caller: Caller, asked: MigrateOptions, callbacks: MigrationCallbacks): Promise<Ending> {
   const command = await open(caller, asked, callbacks);
-  const { work, options, saved, runs } = command;
+  try {
+    return await planRunAndCheck(command);
+  } catch (error) {
+    if (!callbacks.pausesIfInterrupted) throw error;
+    return endingOf(command, interruptedParts(error, command.runs));
+  }
+}
+
+async function planRunAndCheck(command: Command): Promise<Ending> {
+  const { work, options, callbacks, saved, runs } = command;
   const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
   runs.push(...(await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest)));
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});

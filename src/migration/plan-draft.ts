@@ -15,6 +15,7 @@ import {
   effectsOfStage,
   type MigrationPlan,
   mayExpose,
+  mustExpose,
   type OtherObject,
   objectType,
   promisedItems,
@@ -160,7 +161,7 @@ export class PlanDraft {
         approvers: Object.fromEntries(Object.values(approvers).map(({ name, spkiSha256 }) => [name, spkiSha256])),
         quorum: migration.approval?.quorum ?? 0,
         consents: [
-          ...(working.some(mayExpose) ? (['allow-plaintext'] as const) : []),
+          ...(working.some(mustExpose) ? (['allow-plaintext'] as const) : []),
           ...(working.some(({ name }) => name === 'cut-over') ? (['cut-over'] as const) : []),
         ],
         inputs: Object.fromEntries(Object.entries(inputsOf(migration)).filter(([name]) => isUsed(name))),
@@ -245,9 +246,10 @@ export function planDocument({ head, stages }: MigrationPlan): MigrationDocument
     if (waiting.length === 0) return stageDocument(stage, plan);
     const promised = new Set(promisedItems(stage));
     const items = plan.items.map((item) => (promised.has(item) ? { ...item, action: 'move' as const } : item));
-    const expected = { ...plan.head, summary: summaryOf(items), exposesPlaintext: mayExpose(stage) };
+    const expected = { ...plan.head, summary: summaryOf(items), exposesPlaintext: mustExpose(stage) };
     const document = stageDocument(stage, { head: expected, items });
-    return { ...document, effects: effectsOfStage(stage) };
+    const isUndecided = mayExpose(stage) && !mustExpose(stage);
+    return { ...document, effects: effectsOfStage(stage), ...(isUndecided && { mayExposePlaintext: true }) };
   });
   const { migration, from, to, wave, digest, devices } = head;
   const simulated = devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name);

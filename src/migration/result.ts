@@ -1,4 +1,6 @@
 /** Builds the result of `migrate` and `retire`: the state, the exit code, the open work and the next command. */
+import { ERROR_CODES } from '../errors/codes.ts';
+import { Interruption } from '../errors/interruption.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
 import { workOf } from '../plan-model/work.ts';
@@ -40,7 +42,11 @@ type Field =
   | 'cutOverKeys';
 
 /** The fields of the document that a command has collected. */
-export type Parts = Partial<Pick<MigrationDocument, Field>> & { readonly runs?: readonly RunResult[] };
+export type Parts = Partial<Pick<MigrationDocument, Field>> & {
+  readonly runs?: readonly RunResult[];
+  /** True if the command was interrupted between its runs, or after them. */
+  readonly isInterrupted?: true;
+};
 
 /** The way in which a command has ended. It refers to no plan and no survey, because the ledger needs their memory. */
 export interface Ending {
@@ -53,6 +59,12 @@ export interface Ending {
   /** Says what the command knows about its next step. `due` are the tasks for which it waits. */
   progressOf(document: MigrationDocument, due: readonly Task[]): Progress;
   readonly plan?: MigrationPlan;
+}
+
+/** Runs have changed the devices, so an interruption after them must not hide their results. Throws other errors. */
+export function interruptedParts(error: unknown, runs: readonly RunResult[]): Parts {
+  if (!(error instanceof Interruption) || runs.length === 0) throw error;
+  return { runs, isInterrupted: true };
 }
 
 export async function conclude(ending: Ending): Promise<MigrationResult> {
@@ -125,9 +137,9 @@ function documentOf(
   waitingFor: readonly Wait[],
   counting = parts.runs ?? [],
 ): Pick<MigrationResult, 'document' | 'exitCode'> {
-  const { stages = [], runs = [], check = null, ...rest } = parts;
+  const { stages = [], runs = [], check = null, isInterrupted, ...rest } = parts;
   const stopped = stoppedRun({ runs: counting });
-  const [state, exitCode] = stateOf({ stages, runs: counting }, waitingFor, options.dryRun);
+  const [state, exitCode] = stateOf({ stages, runs: counting, isInterrupted }, waitingFor, options.dryRun);
   const document = {
     migration: migration.migration,
     from: from.name,
@@ -153,6 +165,7 @@ function stateOf(
   waitingFor: readonly Wait[],
   isPlan: boolean,
 ): readonly [state: MigrationDocument['state'], exitCode: number] {
+  if (parts.isInterrupted) return ['paused', ERROR_CODES.interrupted.exitCode];
   const stopped = stoppedRun(parts);
   if (stopped !== undefined && !isSigning(stopped))
     return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];

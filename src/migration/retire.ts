@@ -18,6 +18,7 @@ import { endOfWaitingTime, type RetirementStep } from '../standing/retirement.ts
 import { isOver } from '../standing/run-record.ts';
 import type { Task } from '../standing/tasks.ts';
 import { lastStatementTasks, workingKeyTasks } from '../standing/working-keys.ts';
+import type { RunResult } from '../workflows/engine.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
@@ -30,6 +31,7 @@ import {
   conclude,
   type Ending,
   followedBy,
+  interruptedParts,
   type MigrationResult,
   type Parts,
   planToConfirm,
@@ -65,11 +67,26 @@ export async function retire(
 async function retireInPool(
   caller: Caller,
   options: RetireOptions,
-  { follow, confirm }: MigrationCallbacks,
+  { follow, confirm, pausesIfInterrupted }: MigrationCallbacks,
 ): Promise<Ending> {
   const work = await openMigration(caller, options, follow);
   requireRetirable(work, options);
   const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
+  try {
+    return await takeStep(work, options, confirm, runs);
+  } catch (error) {
+    if (!pausesIfInterrupted) throw error;
+    return { work, parts: interruptedParts(error, runs), progressOf: () => ({}) };
+  }
+}
+
+/** `runs` has the runs that the command has continued, and gets the new one. */
+async function takeStep(
+  work: OpenMigration,
+  options: RetireOptions,
+  confirm: MigrationCallbacks['confirm'],
+  runs: RunResult[],
+): Promise<Ending> {
   const ending = (parts: Parts, tasks: readonly Task[] = [], progress: Progress = {}): Ending => ({
     work,
     parts: { ...parts, runs },

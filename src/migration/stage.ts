@@ -11,8 +11,9 @@ import { finalSentences, notableDifferences, notableNotes } from '../plan/foreca
 import type { Limits } from '../plan/plan-items.ts';
 import type { Pin } from '../plan/saved/pin.ts';
 import { leftBehindIn } from '../plan-model/causes.ts';
+import { lastingEffectLines } from '../plan-model/effects.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
-import { itemName, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
+import { hasOwnPlaybook, itemName, newNameOf, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
@@ -261,6 +262,8 @@ export function stageDocument(
     return byReason([...gone.filter((item) => item.action === action), ...named]).slice(0, MAX_REASONS);
   };
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  // The playbook in a saved plan has no file.
+  const described = { ...head, playbookFile: (pinned?.pin.head ?? head).playbookFile };
   const first = [note ?? [], head.notable ?? []].flat();
   const notes = new KeyNotes(noun);
   for (const item of items) if (item.action === 'move') notes.add(itemName(item), item.notes);
@@ -271,7 +274,9 @@ export function stageDocument(
     noun,
     will: onlyWritesRequests({ input }) ? 'get a new CSR' : workOf(head).verbs.will,
     summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
-    renamed: items.filter(({ action, source }) => action === 'move' && source.kind === 'key' && source.newName).length,
+    renamed: items.filter((item) => item.action === 'move' && newNameOf(item, described)).length,
+    effects: lastingEffectLines(head.effects),
+    ...(hasOwnPlaybook(described) && { isOwnPlaybook: true }),
     mechanisms: head.mechanisms ?? {},
     trials: head.trials ?? [],
     differences: differenceSentences(head.differences),

@@ -2,6 +2,7 @@
  * The plan of a migration: the plans of all its stages under one digest, which people sign once. When its turn comes,
  * each stage is planned again, and may only do what its saved plan has promised.
  */
+import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { quotedPath } from '../encoding/shell-word.ts';
 import { type KeyRecord, keyKind } from '../keys/key-record.ts';
 import { isConverting, type StageName } from '../playbook/stages.ts';
@@ -97,6 +98,14 @@ export const effectsOfStage = ({ plan, waiting }: SavedStage): readonly string[]
 /** The plan of files that still wait for their new keys cannot know yet that it needs plaintext. */
 export const mayExpose = ({ name, plan, waiting }: SavedStage): boolean =>
   plan.head.exposesPlaintext || (isConverting(name) && waiting.length > 0);
+
+/** Two tokens can usually rewrap data keys inside. Whether they can with the new keys shows only when these exist. */
+export function mustExpose(stage: SavedStage): boolean {
+  const { exposesPlaintext, devices } = stage.plan.head;
+  const [one, other = one] = devices;
+  const mayStayInside = stage.name === 'deks' && one && other && canReencryptFiles(one, other);
+  return mayStayInside ? exposesPlaintext : mayExpose(stage);
+}
 
 export function objectType(record: KeyRecord): string {
   if (record.class === 'certificate' || record.class === 'data') return record.class;

@@ -9,7 +9,7 @@ import { valueProblem } from '../schema/check-value.ts';
 import { describeShape, nameType } from '../schema/describe-shape.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { type ObjectShape, type Shape, type ValueType, valueTypeOf } from '../schema/shape.ts';
-import { checkShape } from './check-shape.ts';
+import { checkShape, kindOfShape } from './check-shape.ts';
 import { compileExpression, type ExpressionTools } from './expression.ts';
 import { type ExpressionPart, findExpressions, hasExpression, type TextPart } from './find-expressions.ts';
 import { explainScalar } from './misread-expressions.ts';
@@ -129,12 +129,13 @@ function compileUnion(
 ): Template | undefined {
   const attempts = members.map((member) => {
     const problems = new Problems();
-    return { problems, template: compileTemplate(node, member, { ...tools, problems }) };
+    return { member, problems, template: compileTemplate(node, member, { ...tools, problems }) };
   });
   const fitting = attempts.find(({ problems }) => problems.count === 0);
   if (fitting !== undefined) return fitting.template;
-  const first = attempts[0];
-  if (attempts.length === 1 && first !== undefined) tools.problems.addAll(first.problems);
+  // If only one member is a map or a list like the value, its problems point at the wrong entry.
+  const [only, ...others] = attempts.filter(({ member }) => kindOfShape(member) === node.kind);
+  if (only !== undefined && others.length === 0) tools.problems.addAll(only.problems);
   else wrongKind(node, union, tools);
   return undefined;
 }

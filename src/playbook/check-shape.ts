@@ -136,7 +136,7 @@ function wrongKind(node: SourceNode, shape: Shape, check: ShapeCheck): undefined
   return undefined;
 }
 
-function kindOfShape(shape: Shape): 'scalar' | 'list' | 'map' {
+export function kindOfShape(shape: Shape): 'scalar' | 'list' | 'map' {
   if (shape.kind === 'list') return 'list';
   return shape.kind === 'map' || shape.kind === 'object' || shape.kind === 'opaque' ? 'map' : 'scalar';
 }

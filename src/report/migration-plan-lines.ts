@@ -10,6 +10,7 @@ import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
 import {
   type MigrationPlan,
   mayExpose,
+  mustExpose,
   objectType,
   promisedItems,
   type SavedStage,
@@ -83,7 +84,10 @@ export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): st
   const renamed = promisedItems(stage).filter((item) => newNameOf(item, stage.plan.head)).length;
   const { all, noun = nounOf(stage.plan.head) } = wordsOf(stage, head);
   const names = renamed === 0 ? '' : ` A new name is given to ${count(renamed)} of them.`;
-  const plaintext = mayExpose(stage) ? ' This stage uses plaintext on the operator’s computer.' : '';
+  const exposure = mustExpose(stage)
+    ? ' This stage uses plaintext on the operator’s computer.'
+    : ' If the new keys cannot do that inside the devices, the operator may allow plaintext.';
+  const plaintext = mayExpose(stage) ? exposure : '';
   return `${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}`;
 }
 

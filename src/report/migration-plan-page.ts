@@ -12,7 +12,7 @@ import { wavesOf } from '../plan/selection/read-key-list.ts';
 import {
   effectsOfStage,
   type MigrationPlan,
-  mayExpose,
+  mustExpose,
   type SavedStage,
   sizeOf,
 } from '../plan-model/migration-plan.ts';
@@ -77,7 +77,7 @@ function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
 }
 
 function whatNeedsConsent({ head }: MigrationPlan, working: readonly SavedStage[]): readonly string[] {
-  const exposed = new Set(working.filter(mayExpose).map(({ plan }) => EXPOSED[nounOf(plan.head)]));
+  const exposed = new Set(working.filter(mustExpose).map(({ plan }) => EXPOSED[nounOf(plan.head)]));
   const allowed = new Set(
     working.flatMap(({ plan }) =>
       Object.entries(plan.head.inputs).flatMap(([name, value]) =>

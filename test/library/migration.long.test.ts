@@ -25,6 +25,19 @@ test('describeMigration returns what check needs, and refuses a file with mistak
   expect(() => describeMigration(file)).toThrow(expect.objectContaining({ code: 'playbook-invalid' }));
 });
 
+test('migrate returns its runs if it is aborted after one of them', async () => {
+  const { open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
+  const session = await open();
+  const stop = new AbortController();
+  const onProgress = ({ state }: { state: string }) => state === 'done' && stop.abort();
+  expect(await session.migrate(file, { signal: stop.signal, onProgress })).toMatchObject({
+    state: 'paused',
+    exitCode: 130,
+    runs: [{ state: 'done', summary: { migrated: 2 } }],
+  });
+  expect((await session.migrate(file)).state).toBe('done');
+});
+
 test('retire says when the waiting time ends, once keys are switched off', async () => {
   const { fixture, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
   const session = await open();

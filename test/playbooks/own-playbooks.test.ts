@@ -1,8 +1,9 @@
 /** The mistakes that authors of playbooks make show in `validate`, in the plan, or at the end of the run. */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { PlaybookFixture, playbooks, withAccount } from '../support/playbooks/playbook-fixture.ts';
 
 const shipped = (name: string) => readFileSync(join(REPOSITORY, `playbooks/${name}.yaml`), 'utf8');
@@ -13,6 +14,7 @@ const withLabel = (label: string) =>
 const withWhere = (condition: string) => MAIN.replace('key.class == "secret"', condition);
 const comparing = (source: string, target: string) =>
   MAIN.replace(COMPARED, `source: "\${{ ${source} }}", target: "\${{ ${target} }}"`);
+const withTags = (tags: string) => shipped('to-kms').replace('"${{ inputs.tags }}"', tags);
 const withoutFinally = (text: string) => text.replace(/^finally:.*?\n\n/ms, '');
 
 function withPlaybook(text: string) {
@@ -60,6 +62,7 @@ describe('validate', () => {
   test.each([
     [/and is no operator in CEL.*&&/, withWhere('key.label != "a or b" and key.encrypt')],
     [/has no action wrap_key.*did you mean wrap-key/, MAIN.replace('.wrap-key', '.wrap_key')],
+    [/YAML reads this as a number/, withTags('{ team: "${{ key.label }}", centre: 4711 }')],
     [/no field steps.*under each/, MAIN.replace(/^each:/m, 'steps:')],
     [/contract key-target, in which .* no argument label/, withLabel('a').replace(': cloudhsm', ': key-target')],
   ])('names the cause: %s', async (words, text) => {
@@ -80,7 +83,7 @@ describe('a contradiction shows in validate, and blocks the plan', () => {
     ['use the private key', MAIN.replace('steps.pair.private_key', 'steps.pair.public_key')],
     ['use one pair', MAIN.replace('\nprepare:\n', `$&${pair}`).replace('pair.private_key', 'other.private_key')],
     ['needs a wrapped key', MAIN.replace('steps.wrapped.data', 'steps.public.pem')],
-    ['expects the source key', MAIN.replace(/key }}(?="\s+wrapping-key)/, 'steps.wrapper.key }}')],
+    ['expects the source key', MAIN.replace(/(do: classic.wrap-key.*?)key }}/s, '$1steps.wrapper.key }}')],
     ['after its last use', MAIN.replace('\neach:\n', `$&${deletion}`)],
     ['move the deletion to finally', MAIN.replace('\nfinally:', '\nafter-each:')],
   ])('%s', async (words, text) => {
@@ -128,6 +131,65 @@ describe('the plan', () => {
     expect(await fixture.json('run', 'saved.plan', '--dry-run')).toHaveProperty('items.1.effects', [
       { fate: 'created', device: 'cluster', what: 'secret key', name: 'prod-payments-0002' },
     ]);
+  });
+
+  test('warns if different keys get one name', async () => {
+    const { stdout } = await (await withKeys(withLabel('prod'))).keyferry('plan', 'mine.yaml');
+    expect(stdout).toMatch(/2 keys \(payments-0001.*payments-0002\) get the same name prod on cluster/);
+  });
+
+  test('has the users, tags and cost of every new KMS key, and a head that does not grow with them', async () => {
+    const fixture = new PlaybookFixture();
+    withAccount(fixture, 'source', 'pkcs11');
+    await fixture.fill('source', 9, 0);
+    fixture.write('mine.yaml', withTags('{ origin: "${{ key.label }}" }'));
+    const role = 'arn:aws:iam::123456789012:role/billing';
+    const command = ['plan', 'mine.yaml', '--device', 'target=account', '-i', `users=${role}`];
+    const { stdout } = await fixture.keyferry(...command);
+    expect(stdout).toContain(`1 key (payments-0001), with users ${role} and tags origin=payments-0001`);
+    expect(stdout).toContain('3 keys (payments-0007, …), with other users or tags');
+    const plan = await fixture.json(...command);
+    expect(plan).toHaveProperty('items.8.effects.0.rights', `users ${role} and tags origin=payments-0009`);
+    expect(plan).toHaveProperty('items.8.notes', expect.arrayContaining([expect.stringContaining('costs money')]));
+  });
+
+  test('of a migration shows the effects of an own playbook, also on its page and to its approvers', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('app-', 2);
+    fixture.describe('');
+    expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('Created on');
+
+    const renaming = shipped('to-hsm').replace('      unwrapping-key:', '      label: "prod-${{ key.label }}"\n$&');
+    fixture.write('mine.yaml', renaming.replace('target: key-target', 'target: pkcs11'));
+    fixture.describe('playbooks: { move: ./mine.yaml }\napproval: { quorum: 1 }');
+    const effect = 'Created on target: 2 secret keys (prod-app-0001, ';
+    const { stdout } = await fixture.keyferry('migrate', '--out', 'saved.plan', '--html', 'plan.html', '--items');
+    expect(stdout).toMatch(/^app-0002 +prod-app-0002 /m);
+    const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request', 'saved.plan');
+    const files = ['plan.html', requests[0]?.file ?? ''].map((file) =>
+      readFileSync(resolve(fixture.dir, file), 'utf8'),
+    );
+    const onTheDay = await fixture.keyferry('migrate', 'saved.plan', '--dry-run');
+    for (const text of [stdout, onTheDay.stdout, ...files]) expect(text.replace(/\s+/g, ' ')).toContain(effect);
+  });
+
+  test('of a migration asks for no plaintext only because a KEK does not exist yet', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('kek-', 1, { isExportable: false });
+    fixture.write('one.dek', Buffer.alloc(40));
+    fixture.write('deks.csv', 'path,key,algorithm\none.dek,kek-0001,aes-kw\n');
+    fixture.describe('deks: deks.csv');
+    const { stages, next } = await fixture.migrate(0, '--out', 'saved.plan');
+    expect(stages[1]).toMatchObject({ stage: 'deks', exposesPlaintext: false, mayExposePlaintext: true });
+    expect(next).not.toContain('plaintext');
+  });
+
+  test('calls keys processed if it moves all and retires only some', async () => {
+    const step = `  - { do: classic.stop-encrypting, when: 'key.label.endsWith("1")', with: { key: "\${{ key }}" } }\n`;
+    const fixture = await withKeys(MAIN.replace(/^canary:.*?\n\n/ms, '').replace(`${COMPARED} }\n`, `$&${step}`));
+    const { stdout } = await fixture.keyferry('run', 'mine.yaml', '--yes');
+    expect(stdout).toMatch(/2 of 2 keys will be processed.*2 processed/s);
+    expect(await fixture.keys('cluster')).toHaveLength(2);
   });
 
   test('advises no input that the playbook lacks', async () => {

@@ -94,6 +94,7 @@ function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationV
   // A retirement renames nothing. The new names are those of the copies.
   if (renamed > 0 && !stage.stage.startsWith('retire')) details.push(`${count(renamed)} with new names`);
   if (willExpose(stage)) details.push(allowPlaintext ? 'in plaintext' : 'needs --allow-plaintext');
+  if (stage.mayExposePlaintext) details.push('inside the devices if the new keys allow it');
   if (stage.stage === 'cut-over' && !cutOver) details.push('needs --cut-over');
   if (quorum > 0) details.push(`waits for ${quantity(quorum, 'signature')}`);
   return `  ${isLater ? 'then ' : ''}${stageWork(stage)} (${details.join(', ')})`;

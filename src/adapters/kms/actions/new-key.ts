@@ -29,6 +29,8 @@ export const GIVE_UP_KEY = {
 export const digestOf = ({ like }: { readonly like?: KeyRef }): string | null =>
   like === undefined ? null : sourceDigest(like);
 
+const COST = note('a KMS key costs money each month, and its deletion takes at least 7 days');
+
 /** Previews each call, unless the caller lacks permissions that every call needs. */
 export async function previewNewKeys<Args>(
   kms: KmsConnection,
@@ -37,7 +39,11 @@ export async function previewNewKeys<Args>(
 ): Promise<readonly (readonly Finding[])[]> {
   const denied = await missingPermissions(kms);
   if (denied.length > 0) return calls.map(() => denied.map(block));
-  return await inParallel(calls, kms.parallel, previewOne);
+  return await inParallel(calls, kms.parallel, async (args) => {
+    const findings = await previewOne(args);
+    const isNew = findings.every(({ level }) => level !== 'duplicate' && level !== 'block');
+    return isNew ? [...findings, COST] : findings;
+  });
 }
 
 /** The answer if KMS does not show the new key. It may still appear. */

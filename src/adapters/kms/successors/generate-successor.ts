@@ -110,8 +110,6 @@ function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor): s
   return `${there} ${difference}. Request the same, or tag that key with ${GIVEN_UP_TAG} if no data needs it`;
 }
 
-const COST = 'a KMS key costs money each month, and its deletion takes at least 7 days';
-
 async function findingsFor(kms: KmsConnection, args: Args, wanted: Described | string): Promise<readonly Finding[]> {
   if (typeof wanted === 'string') return [block(wanted)];
   const [earlier] = await earlierSuccessors(kms, args.like);
@@ -119,7 +117,7 @@ async function findingsFor(kms: KmsConnection, args: Args, wanted: Described | s
   if (earlier === undefined) {
     const ids =
       args.like.newName?.id === undefined ? [] : ['AWS KMS chooses the id of its successor, so new-id has no effect'];
-    const notes = [...successor.notes, ...ids, COST].map(note);
+    const notes = [...successor.notes, ...ids].map(note);
     return [successorNote(successor.described), ...notes, ...closedKeyNotes(kms)];
   }
   const obstacle = obstacleOf(earlier, successor);
