@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ERROR_CODES } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { fetchSharedRuns } from '../../journal/run-store.ts';
+import { factLines } from '../../plan-model/facts.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { readDevicesFile } from '../../session/project/read-devices.ts';
 import { recordOf } from '../../session/project/read-run.ts';
@@ -74,6 +75,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
         const record = await recordOf(home, run);
         if (isForWorkers(record)) {
           requireSameVersion(record);
+          requireNoFolder(record);
           await screen.note(`This machine continues run ${run}, because ${record.reason}.`);
           const end = await continueAndFollow(shell, nextOptions(), {
             run,
@@ -111,9 +113,27 @@ function requireSameVersion({ run, version, sessions }: RunRecord): void {
   });
 }
 
+const FOLDER_FACTS = ['packed', 'object-packed', 'receipt'] as const;
+
+/**
+ * Throws `usage` if the run writes into a handover or a backup. A machine lists and signs only the files that its own
+ * state directory remembers, and nobody can unpack a file that is in no list.
+ */
+function requireNoFolder({ run, plan: { each, afterEach = [] } }: RunRecord): void {
+  const steps = FOLDER_FACTS.flatMap((fact) => factLines([...each, ...afterEach], fact));
+  if (steps.every(({ effect }) => effect === 'read')) return;
+  throw new KeyferryError(
+    'usage',
+    `Run ${run} writes into a handover or a backup, whose files one machine must list, so this worker takes no part in it.`,
+    { hint: `If the run stops, continue it on the machine that has started it: keyferry resume ${run}` },
+  );
+}
+
 async function help(shell: Shell, options: CommonOptions, run: string): Promise<boolean> {
   const screen = createScreen(shell.io);
-  requireSameVersion(await recordOf(options.home, run));
+  const record = await recordOf(options.home, run);
+  requireSameVersion(record);
+  requireNoFolder(record);
   await takeRun(shell, options, { run, concurrency: null, isMoving: true, isHelp: true }, async (ready) => {
     await screen.note(`Helping with run ${run}.`);
     const observer = { progress: () => undefined, notice: (text: string) => void screen.note(text) };
