@@ -140,8 +140,8 @@ export async function tracesIn(fixture: PlaybookFixture): Promise<readonly Trace
   const traces: Trace[] = [];
   const seen = new Set<string>();
   for (const [device, { adapter, state = '', user }] of Object.entries(devices)) {
-    // The files of a parcel are among those of the operator.
-    if (adapter === 'parcel') continue;
+    // Key files and the files of a parcel are among those of the operator.
+    if (adapter === 'parcel' || adapter === 'keystore') continue;
     const path = join(fixture.dir, state);
     if (user !== undefined) {
       const labels = (await fixture.keys(device)).map(({ label }) => label).sort();
