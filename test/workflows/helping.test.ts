@@ -1,4 +1,4 @@
-/** Tests how a worker gets the outputs of the `prepare` block. A paused run stands in for the run of another machine. */
+/** Tests how a worker gets the outputs of the `prepare` block. A paused run plays the run of another machine. */
 import { expect, test } from 'vitest';
 import { openRunStore } from '../../src/journal/run-store.ts';
 import type { SharedWork } from '../../src/journal/shared-work.ts';

@@ -54,7 +54,7 @@ export class UnworkedItems {
 
 /**
  * A step that changes something writes an intent, or it finds its result, which then is the target of the item. A trial
- * only reads, but it leaves its comparison. Other reading steps leave no trace, so nothing proves that they are missing.
+ * only reads, but it leaves its comparison. Other reading steps leave no trace, so nothing proves their absence.
  */
 function findUnworked({ database, run, dir }: JournalFile, each: PlanHead['each']): Map<number, keyof SkippedBy> {
   const work = workSteps({ each }, each);

@@ -1,4 +1,4 @@
-/** Says who gets the use of a key, and which tags it gets. Adapters and contracts share the names of these arguments. */
+/** Says who gets the use of a key, and which tags it gets. All adapters share the names of these arguments. */
 import { isNotYet } from '../../device/adapter.ts';
 import { UNKNOWN } from '../../plan-model/effects.ts';
 import type { PreviewedCall } from './predict-call.ts';

@@ -32,7 +32,7 @@ export interface PreviewContext {
   /** Salt of the fingerprints, or null if the plan has no fingerprints. */
   readonly salt: Uint8Array | null;
   readonly routes: readonly WrappingSteps[];
-  /** The steps that do the work of an item. Absent if the steps are previewed only to find copies that exist already. */
+  /** The steps that do the work of an item. Absent if the steps are previewed only to find existing copies. */
   readonly work?: readonly Step[];
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;

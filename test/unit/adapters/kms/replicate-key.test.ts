@@ -64,7 +64,9 @@ const preview = async (device: KeyDevice, args: Readonly<Record<string, unknown>
 it('creates an empty replica, which takes the material of the primary key and no other', async () => {
   const key = await primary();
   const device = await open(FRANKFURT);
-  expect(await preview(device, { key, like })).toBe('note: gets a replica in eu-central-1');
+  expect(await preview(device, { key, like })).toMatch(
+    /^note: gets a replica in eu-central-1; note: a KMS key costs money/,
+  );
   const { outputs, violations } = await create(device, 'replicate-key', { key, like });
   const replica = outputs.key as KeyRef;
   expect(violations).toEqual([]);
