@@ -1,5 +1,4 @@
 /** Builds the result of `migrate` and `retire`: the state, the exit code, the open work and the next command. */
-import { ERROR_CODES } from '../errors/codes.ts';
 import { Interruption } from '../errors/interruption.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
@@ -159,13 +158,13 @@ function documentOf(
   return { document, exitCode };
 }
 
-/** The first of these decides: a run that has failed or paused, blocked keys, and work that waits for people. */
+/** The first of these decides: an interruption, a failed or paused run, blocked keys, and work for people. */
 function stateOf(
   parts: Parts,
   waitingFor: readonly Wait[],
   isPlan: boolean,
 ): readonly [state: MigrationDocument['state'], exitCode: number] {
-  if (parts.isInterrupted) return ['paused', ERROR_CODES.interrupted.exitCode];
+  if (parts.isInterrupted) return ['paused', 130];
   const stopped = stoppedRun(parts);
   if (stopped !== undefined && !isSigning(stopped))
     return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];

@@ -81,7 +81,8 @@ function kindByFacts(each: Steps['each']): WorkKind {
 /** Returns the steps after which the verbs of the plan's kind are true of an item. One of them is enough. */
 export function namingLines({ each }: Steps): Steps['each'] {
   const { kind } = workOf({ each });
-  if (kind === 'other') return each;
+  // A playbook that only reads has no work that could be missing.
+  if (kind === 'other') return each.some(({ effect }) => effect !== 'read') ? each : [];
   if (kind === 'package') return factLines(each, 'package');
   // A run that replaces some keys and moves others counts both.
   const copying = kind === 'move' || kind === 'replace' ? COPIES.flatMap((fact) => factLines(each, fact)) : [];

@@ -125,7 +125,7 @@ describe('a migration that needs approvals from two of three people', () => {
     const files = readdirSync(join(fixture.dir, 'to-sign')).sort();
     expect(files).toEqual(['alice', 'bob', 'carol'].map((name) => `approval-${fixture.run()}-wrapper-${name}.txt`));
     expect(readFileSync(join(fixture.dir, 'to-sign', files[0] ?? ''), 'ascii').replaceAll('\n  ', ' ')).toMatch(
-      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\n$/,
+      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\neffects: Created on cluster: .+\n$/,
     );
 
     const taken = await approve(fixture, 'alice', await fixture.sign('alice', 'wrapper'));

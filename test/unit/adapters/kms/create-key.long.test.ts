@@ -33,6 +33,8 @@ async function findings(device: KeyDevice, args: Readonly<Record<string, unknown
 
 const RSA = sourceKey({ type: 'rsa', class: 'private', bits: 3072, attributes: { sign: true } });
 
+const COST = expect.stringContaining('costs money each month');
+
 describe('create-key', () => {
   it('creates the key that the source needs, and marks it with its source', async () => {
     const { device, sent } = await openStubbedKms();
@@ -165,7 +167,7 @@ describe('create-key', () => {
   ] as const)('takes the spec from the curve %s where the source names it', async (curve, bits, spec) => {
     const { device } = await openStubbedKms();
     const like = sourceKey({ type: 'ec', class: 'private', bits, curve, attributes: { sign: true } });
-    expect(await findings(device, { like })).toEqual([]);
+    expect(await findings(device, { like })).toEqual([COST]);
     const { outputs } = await create(device, 'create-key', { like });
     expect((await device.read(outputs.key as KeyRef)).curve).toBe(curve);
     const another = { ...like, locator: { ...like.locator, id: '0b' } };
@@ -206,7 +208,7 @@ describe('create-key', () => {
       expect([already?.locator.id, outputs?.key]).toEqual([key.locator.id, already]);
     }
     expect(await findings(device, args)).toEqual([expect.stringMatching(/^duplicate: /)]);
-    expect(await findings(device, { like: sourceKey({ kcv: '000000' }) })).toEqual([]);
+    expect(await findings(device, { like: sourceKey({ kcv: '000000' }) })).toEqual([COST]);
     await device.close();
   });
 });
@@ -310,7 +312,7 @@ describe('a KMS key of this source that somebody disabled, emptied or scheduled 
   it('does not block if keyferry itself gave it up', async () => {
     const { device, key } = await finished();
     await device.perform({ action: 'schedule-deletion', args: { key, 'given-up': true } });
-    expect(await findings(device, args)).toEqual([]);
+    expect(await findings(device, args)).toEqual([COST]);
     expect((await device.expect({ action: 'create-key', args }, null)).already).toBeNull();
     await device.close();
   });
