@@ -155,6 +155,7 @@ describe('create-key', () => {
     const like = sourceKey({ type: 'ec', class: 'private', bits: 256, attributes: { sign: true } });
     expect(await findings(device, { like })).toEqual([
       expect.stringMatching(/^note: this is assumed to be a key on P-256/),
+      COST,
     ]);
     await device.close();
   });
@@ -172,7 +173,7 @@ describe('create-key', () => {
     expect((await device.read(outputs.key as KeyRef)).curve).toBe(curve);
     const another = { ...like, locator: { ...like.locator, id: '0b' } };
     expect(await findings(device, { like: another, spec: 'ECC_NIST_P256' })).toEqual(
-      spec === 'ECC_NIST_P256' ? [] : [expect.stringMatching(/^block: a key on .* cannot become ECC_NIST_P256/)],
+      spec === 'ECC_NIST_P256' ? [COST] : [expect.stringMatching(/^block: a key on .* cannot become ECC_NIST_P256/)],
     );
     await device.close();
   });
