@@ -9,7 +9,7 @@ import { closeSync, fsyncSync, mkdtempSync, openSync, readSync, rmSync, writeFil
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { recordPath, resultPath } from '../src/adapters/files/reencrypted-file.ts';
+import { recordPath, resultPath } from '../src/adapters/files/listed/reencrypted-file.ts';
 import { CALL_BYTES } from '../src/adapters/pkcs11/jobs/data/data-encryption.ts';
 import type { RunDocument } from '../src/report/documents.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/modules/plain-module.ts';

@@ -64,7 +64,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a second commit writes the old IV of a file that the application has written',
     replacements: [
       atStartOf(
-        'adapters/files/current-rows.js',
+        'adapters/files/listed/current-rows.js',
         'async function rewrittenCells(file, record, onUnproven)',
         'return null;',
       ),

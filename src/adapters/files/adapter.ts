@@ -20,13 +20,13 @@ import { writePlaintext } from './actions/write-plaintext.ts';
 import { whyMayBeNew } from './after-cut-over.ts';
 import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { conversionNotes } from './conversion-notes.ts';
-import { whyListedOtherwise } from './corrected-row.ts';
-import { formOf } from './file-form.ts';
-import { changedOriginal } from './later-migration.ts';
+import { whyListedOtherwise } from './listed/corrected-row.ts';
+import { formOf } from './listed/file-form.ts';
+import { changedOriginal } from './listed/later-migration.ts';
+import { isOriginalInPlace, readListedFile, readRecord, serialsToProve, stateOf } from './listed/reencrypted-file.ts';
+import { isResultKey, whyUnreadable } from './listed/result-proof.ts';
 import { readManifest } from './manifest.ts';
 import { hasRow } from './manifest-index.ts';
-import { isOriginalInPlace, readListedFile, readRecord, serialsToProve, stateOf } from './reencrypted-file.ts';
-import { isResultKey, whyUnreadable } from './result-proof.ts';
 import { manifestFiles, sourceFiles } from './source-files.ts';
 import { verifyResult } from './verify-result.ts';
 

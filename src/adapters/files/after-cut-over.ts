@@ -7,10 +7,10 @@ import type { CutOverQuestion, ManifestRow } from '../../device/built-in/files-a
 import { DATA_CIPHERS } from '../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { statIfThere } from '../../storage/read-file.ts';
-import { formOf } from './file-form.ts';
+import { formOf } from './listed/file-form.ts';
+import { isFile, isOriginalInPlace, originalPath, recordPath, resultPath } from './listed/reencrypted-file.ts';
+import { type Decrypted, decryptedBy } from './listed/result-proof.ts';
 import { rowsOf } from './manifest-index.ts';
-import { isFile, isOriginalInPlace, originalPath, recordPath, resultPath } from './reencrypted-file.ts';
-import { type Decrypted, decryptedBy } from './result-proof.ts';
 
 type Cells = ManifestRow['values'];
 

@@ -5,9 +5,9 @@
 import { orNull } from '../../errors/or-error.ts';
 import { type DataKeyFile, MAX_KEY_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
 import { FileNames, listedPath } from '../../storage/file-names.ts';
-import { beginningOf } from './file-form.ts';
+import { beginningOf } from './listed/file-form.ts';
+import { originalPath } from './listed/reencrypted-file.ts';
 import { readManifest } from './manifest.ts';
-import { originalPath } from './reencrypted-file.ts';
 
 type Alphabet = 'base64' | 'base64url';
 

@@ -6,9 +6,9 @@ import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { ChangedFile, RowQuestion } from '../../device/built-in/files-adapter.ts';
 import { statIfThere } from '../../storage/read-file.ts';
+import { isFile, isRewritten, originalPath, resultPath, stateOf } from './listed/reencrypted-file.ts';
+import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './listed/result-proof.ts';
 import { rowsOf } from './manifest-index.ts';
-import { isFile, isRewritten, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
-import { CERTAIN, isOldKeySame, LIKELY, tryKey } from './result-proof.ts';
 
 export async function whyChangedNeeds(
   path: string,

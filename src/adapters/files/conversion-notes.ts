@@ -11,8 +11,8 @@ import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { Alphabets, fitsBothAlphabets, peekDataKey } from './alphabets.ts';
 import { extendedAttributes } from './extended-attributes.ts';
-import { beginningOf } from './file-form.ts';
-import { recordPath } from './reencrypted-file.ts';
+import { beginningOf } from './listed/file-form.ts';
+import { recordPath } from './listed/reencrypted-file.ts';
 
 export async function conversionNotes(manifest: string, files: readonly SourceFile[]): Promise<readonly string[]> {
   const open = files.filter(({ path, problem }) => problem === undefined && !existsSync(recordPath(path)));

@@ -28,9 +28,9 @@ import {
   newAlgorithm,
   serviceFormatOf,
 } from './keks.ts';
-import { versionUnder } from './later-migration.ts';
-import { originalPath } from './reencrypted-file.ts';
-import { itemMessage } from './result-proof.ts';
+import { versionUnder } from './listed/later-migration.ts';
+import { originalPath } from './listed/reencrypted-file.ts';
+import { itemMessage } from './listed/result-proof.ts';
 
 interface Rewrap {
   readonly context: FilesConnection;

@@ -24,9 +24,9 @@ import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
 import { Alphabets, fitsBothAlphabets } from './alphabets.ts';
 import { recipientNames } from './cms-names.ts';
 import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';
-import { finishedMigration, versionUnder } from './later-migration.ts';
+import { finishedMigration, versionUnder } from './listed/later-migration.ts';
+import { oldFilePath, readingFor, readRecord } from './listed/reencrypted-file.ts';
 import { rowsOf } from './manifest-index.ts';
-import { oldFilePath, readingFor, readRecord } from './reencrypted-file.ts';
 
 export const DATA_KEY_NAMES: readonly string[] = [...Object.keys(DATA_KEY_ALGORITHMS), 'aes-gcm'];
 

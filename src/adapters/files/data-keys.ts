@@ -19,8 +19,8 @@ import { newRecipient } from './cms-names.ts';
 import { cmsRefusal, dataKeyFile, ivFor } from './data-key-source.ts';
 import { PIECE_BYTES } from './encrypted-content.ts';
 import { kekRecord, keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts';
+import { markOfKey } from './listed/result-proof.ts';
 import { changed, writeResult } from './reencryption.ts';
-import { markOfKey } from './result-proof.ts';
 
 type KeyRun = Pick<FilesConnection, 'devices' | 'keys' | 'salt' | 'certificateFolders'>;
 

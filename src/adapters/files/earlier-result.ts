@@ -17,9 +17,8 @@ import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
-import { type Row, whyOutdated } from './corrected-row.ts';
-import { finishedMigration } from './later-migration.ts';
-import { folderFindings } from './paths.ts';
+import { type Row, whyOutdated } from './listed/corrected-row.ts';
+import { finishedMigration } from './listed/later-migration.ts';
 import {
   isFile,
   isOriginalInPlace,
@@ -30,8 +29,9 @@ import {
   recordPartPath,
   recordPath,
   resultPath,
-} from './reencrypted-file.ts';
-import { isOldKeySame, isResultKey, whyUnreadable } from './result-proof.ts';
+} from './listed/reencrypted-file.ts';
+import { isOldKeySame, isResultKey, whyUnreadable } from './listed/result-proof.ts';
+import { folderFindings } from './paths.ts';
 
 /** A row of a manifest, with the keys that its names stand for. Bytes are in hex, and missing values are empty. */
 export interface BoundRow {

@@ -10,7 +10,7 @@ import { withLock } from '../../storage/lock.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { createPrivateFile } from '../../storage/write-file.ts';
 import { failure } from './key-file.ts';
-import { resultPath } from './reencrypted-file.ts';
+import { resultPath } from './listed/reencrypted-file.ts';
 
 type Run = Pick<FileServices, 'requireRunning'>;
 

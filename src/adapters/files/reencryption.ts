@@ -16,7 +16,7 @@ import { statIfThere } from '../../storage/read-file.ts';
 import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { extendedAttributes } from './extended-attributes.ts';
-import { finishedMigration, setAside } from './later-migration.ts';
+import { finishedMigration, setAside } from './listed/later-migration.ts';
 import {
   fileStampOf,
   isFile,
@@ -28,8 +28,8 @@ import {
   resultPath,
   rowDigestOf,
   writeRecord,
-} from './reencrypted-file.ts';
-import { markOfKey } from './result-proof.ts';
+} from './listed/reencrypted-file.ts';
+import { markOfKey } from './listed/result-proof.ts';
 
 export interface Reencryption {
   readonly path: string;

@@ -20,9 +20,9 @@ import { statIfThere } from '../../storage/read-file.ts';
 import { whyRightsAreLost } from './access-rights.ts';
 import { unknownAlgorithm } from './data-key-source.ts';
 import { earlierFindings, rowIn } from './earlier-result.ts';
-import { beginningOf } from './file-form.ts';
-import { versionUnder } from './later-migration.ts';
-import { itemMessage } from './result-proof.ts';
+import { beginningOf } from './listed/file-form.ts';
+import { versionUnder } from './listed/later-migration.ts';
+import { itemMessage } from './listed/result-proof.ts';
 
 /** The new key uses the same mode. If an AES key replaces a 3DES key, the cipher changes with it. */
 export const newCipher = (old: DataCipherName, type: KeyType): DataCipherName =>

@@ -13,7 +13,15 @@ import { text } from './actions/arguments.ts';
 import { named } from './artifact.ts';
 import { judgeEarlierResult, rowIn } from './earlier-result.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
-import { isFile, partPath, readRecord, recordInPlace, recordPath, resultPath, stateOf } from './reencrypted-file.ts';
+import {
+  isFile,
+  partPath,
+  readRecord,
+  recordInPlace,
+  recordPath,
+  resultPath,
+  stateOf,
+} from './listed/reencrypted-file.ts';
 import { changed, fileFailure } from './reencryption.ts';
 
 export const RESULT = {

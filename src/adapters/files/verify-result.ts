@@ -4,9 +4,9 @@ import type { FileVerification, RowQuestion } from '../../device/built-in/files-
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { isRewrittenWithNewKey } from './changed-file.ts';
-import { whyListedOtherwise } from './corrected-row.ts';
-import { readRecord } from './reencrypted-file.ts';
-import { proveResult } from './result-proof.ts';
+import { whyListedOtherwise } from './listed/corrected-row.ts';
+import { readRecord } from './listed/reencrypted-file.ts';
+import { proveResult } from './listed/result-proof.ts';
 
 /** The device is not open, or cannot show whether it has the right key. */
 const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);

@@ -11,7 +11,6 @@ import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { isOpen } from '../earlier-result.ts';
-import { folderFindings } from '../paths.ts';
 import {
   isFile,
   originalPath,
@@ -20,8 +19,9 @@ import {
   readListedFile,
   readRecord,
   resultPath,
-} from '../reencrypted-file.ts';
-import { whyUnreadable } from '../result-proof.ts';
+} from '../listed/reencrypted-file.ts';
+import { whyUnreadable } from '../listed/result-proof.ts';
+import { folderFindings } from '../paths.ts';
 import { alone, forecastResult, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 import { text } from './arguments.ts';

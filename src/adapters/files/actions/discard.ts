@@ -10,7 +10,7 @@ import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
-import { bringBack } from '../later-migration.ts';
+import { bringBack } from '../listed/later-migration.ts';
 import {
   isRewritten,
   originalPath,
@@ -21,7 +21,7 @@ import {
   resultPath,
   stateOf,
   writeRecord,
-} from '../reencrypted-file.ts';
+} from '../listed/reencrypted-file.ts';
 import { alone, readAlone } from '../results.ts';
 import { failed } from '../swap.ts';
 

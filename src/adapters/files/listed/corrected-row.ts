@@ -3,20 +3,20 @@
  * ECB give wrong plaintext without an error. So a row that says something else today puts its result in doubt. A row
  * may also describe the result itself, as those of the new manifest do.
  */
-import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
   earlierRecords,
   isNameOf,
   type ReencryptionRecord,
   type ReencryptionState,
-} from '../../device/built-in/file-record.ts';
-import type { ManifestRow, RowQuestion } from '../../device/built-in/files-adapter.ts';
-import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
-import type { Locator } from '../../keys/key-record.ts';
-import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
-import { fitsBothAlphabets, peekDataKey } from './alphabets.ts';
-import { rowsOf } from './manifest-index.ts';
+} from '../../../device/built-in/file-record.ts';
+import type { ManifestRow, RowQuestion } from '../../../device/built-in/files-adapter.ts';
+import { isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
+import type { Locator } from '../../../keys/key-record.ts';
+import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
+import { fitsBothAlphabets, peekDataKey } from '../alphabets.ts';
+import { rowsOf } from '../manifest-index.ts';
 import {
   isOriginalInPlace,
   isRewritten,

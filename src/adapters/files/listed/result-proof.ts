@@ -4,8 +4,8 @@
  */
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
-import type { BoundDevice, KeyDevice } from '../../device/adapter.ts';
-import type { OpenDevices } from '../../device/built-in/connection.ts';
+import type { BoundDevice, KeyDevice } from '../../../device/adapter.ts';
+import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
   type FileMark,
@@ -13,22 +13,22 @@ import {
   type KeyMark,
   type ReencryptionRecord,
   type ReencryptionState,
-} from '../../device/built-in/file-record.ts';
-import type { FileVerification } from '../../device/built-in/files-adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
-import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
-import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+} from '../../../device/built-in/file-record.ts';
+import type { FileVerification } from '../../../device/built-in/files-adapter.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
+import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../../formats/encrypted-data/data-key-file.ts';
 import {
   FINGERPRINT_METHODS,
   type Fingerprint,
   type FingerprintMethod,
   sameFingerprint,
-} from '../../keys/fingerprint.ts';
-import { type KeyRef, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
-import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
-import { type ContentDigest, contentDigest, oneByOne, openFileOf } from './encrypted-content.ts';
+} from '../../../keys/fingerprint.ts';
+import { type KeyRef, type Locator, labelText, locatorName } from '../../../keys/key-record.ts';
+import { isWrappedKey } from '../../../keys/wrapped-key.ts';
+import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
+import { type ContentDigest, contentDigest, oneByOne, openFileOf } from '../encrypted-content.ts';
 import { isFile, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
 
 interface ProofOptions {

@@ -12,17 +12,17 @@
 import { createHash, hash } from 'node:crypto';
 import { type BigIntStats, createReadStream, lstatSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import type { FileServices } from '../../device/built-in/connection.ts';
+import type { FileServices } from '../../../device/built-in/connection.ts';
 import type {
   FileMark,
   FileReading,
   ReencryptionRecord,
   ReencryptionState,
-} from '../../device/built-in/file-record.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { statIfThere, textIfThere } from '../../storage/read-file.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
-import { failure } from './key-file.ts';
+} from '../../../device/built-in/file-record.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { statIfThere, textIfThere } from '../../../storage/read-file.ts';
+import { writeWholeFile } from '../../../storage/write-file.ts';
+import { failure } from '../key-file.ts';
 
 export const resultPath = (path: string): string => `${path}.reencrypted`;
 export const recordPath = (path: string): string => `${path}.reencrypted.json`;

@@ -4,17 +4,17 @@
  * earlier commit may then be the only place that has an IV, so its rows are not dropped without a reason.
  */
 import { stat } from 'node:fs/promises';
-import type { OpenDevices } from '../../device/built-in/connection.ts';
-import { type Encryption, isNameOf, type ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
-import { giveWay } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { labelText } from '../../keys/key-record.ts';
-import { FileNames, listedPath } from '../../storage/file-names.ts';
-import { statIfThere } from '../../storage/read-file.ts';
-import type { Manifest } from './manifest.ts';
+import type { OpenDevices } from '../../../device/built-in/connection.ts';
+import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
+import { giveWay } from '../../../device/in-parallel.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { labelText } from '../../../keys/key-record.ts';
+import { FileNames, listedPath } from '../../../storage/file-names.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
+import type { Manifest } from '../manifest.ts';
+import { fileFailure } from '../reencryption.ts';
 import { isFile, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
-import { fileFailure } from './reencryption.ts';
 import { tryKeys } from './result-proof.ts';
 
 type Cells = ManifestRow['values'];

@@ -1,13 +1,13 @@
 /** Tells the gate what a device must be able to do in order to read a listed file. */
-import type { DescribedFile, FileForm } from '../../device/built-in/files-adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { cmsRecipients, isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
-import { DATA_CIPHERS } from '../../formats/encrypted-data/data-cipher.ts';
-import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
-import { HEAD_BYTES, MAX_KEY_BYTES } from '../../formats/encrypted-data/data-key-file.ts';
-import type { Locator } from '../../keys/key-record.ts';
-import { readRegularFile, statIfThere, unreadableFile } from '../../storage/read-file.ts';
-import { rowsOf } from './manifest-index.ts';
+import type { DescribedFile, FileForm } from '../../../device/built-in/files-adapter.ts';
+import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { cmsRecipients, isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
+import { DATA_CIPHERS } from '../../../formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
+import { HEAD_BYTES, MAX_KEY_BYTES } from '../../../formats/encrypted-data/data-key-file.ts';
+import type { Locator } from '../../../keys/key-record.ts';
+import { readRegularFile, statIfThere, unreadableFile } from '../../../storage/read-file.ts';
+import { rowsOf } from '../manifest-index.ts';
 
 export async function formOf({ path, manifest, algorithm }: DescribedFile, key?: Locator): Promise<FileForm> {
   const size = Number((await statIfThere(path))?.size ?? 0);
