@@ -34,6 +34,7 @@ export interface CmsRecipient {
 const SEQUENCE = 0x30;
 const SET = 0x31;
 const OCTET_STRING = 0x04;
+const CONSTRUCTED = 0x20;
 const OID = 0x06;
 /** [0] to [4], constructed. */
 const CONTEXT = 0xa0;
@@ -53,8 +54,9 @@ const WRAP_LENGTHS = {
 const RSA_ENCRYPTION = '2a864886f70d010101';
 const RSA_OAEP = '2a864886f70d010107';
 const MGF1 = '2a864886f70d010108';
+const SHA_1 = '2b0e03021a';
 const HASHES: Readonly<Record<string, DataKeyAlgorithmName>> = {
-  '2b0e03021a': 'rsa-oaep-sha1',
+  [SHA_1]: 'rsa-oaep-sha1',
   '608648016503040201': 'rsa-oaep-sha256',
   '608648016503040202': 'rsa-oaep-sha384',
   '608648016503040203': 'rsa-oaep-sha512',
@@ -63,6 +65,8 @@ const HASHES: Readonly<Record<string, DataKeyAlgorithmName>> = {
 /** Thrown where the bytes are not what they should be. `cmsRecipients` turns it into its reason. */
 class Malformed extends Error {}
 
+/** Such a message is valid (RFC 5652 §1), but its recipients must be in DER before they can be changed. */
+export const IS_BER = 'its recipients have indefinite lengths or strings in pieces (BER)';
 export const ENDS_EARLY = 'it ends before its encrypted data key';
 
 function elementAt(bytes: Uint8Array, start: number, ...tags: readonly number[]): Element {
@@ -78,7 +82,7 @@ function elementAt(bytes: Uint8Array, start: number, ...tags: readonly number[])
 }
 
 const endOf = ({ end }: Element): number => {
-  if (end === null) throw new Malformed('a recipient has an indefinite length');
+  if (end === null) throw new Malformed(IS_BER);
   return end;
 };
 
@@ -114,6 +118,19 @@ export function isEnvelopedData(head: Uint8Array): boolean {
  * `head` is the beginning of the file. Recipients with a password or a key agreement are left out.
  */
 export function cmsRecipients(head: Uint8Array): readonly CmsRecipient[] | string {
+  const all = allRecipients(head);
+  return typeof all === 'string' ? all : all.filter((each) => 'algorithm' in each);
+}
+
+/** A recipient whose data key no device can unwrap. */
+interface OtherRecipient {
+  /** The way in which it gets the data key, such as "a password". */
+  readonly uses: string;
+  /** Empty if the recipient names no certificate. */
+  readonly name: Uint8Array;
+}
+
+export function allRecipients(head: Uint8Array): readonly (CmsRecipient | OtherRecipient)[] | string {
   try {
     const message = elementAt(head, 0, SEQUENCE);
     const wrapper = elementAt(head, endOf(elementAt(head, message.content, OID)), CONTEXT);
@@ -124,8 +141,8 @@ export function cmsRecipients(head: Uint8Array): readonly CmsRecipient[] | strin
     const around = [message, wrapper, enveloped, recipients];
     const dataKeyBits = contentKeyBits(head, endOf(recipients));
     const all = childrenOf(head, recipients).map((recipient) => recipientIn(head, recipient, around));
-    const hasUnknownPeer = all.includes(null);
-    return all.flatMap((found) => (found === null ? [] : [{ ...found, dataKeyBits, hasUnknownPeer }]));
+    const hasUnknownPeer = all.some((each) => 'uses' in each);
+    return all.map((found) => ('uses' in found ? found : { ...found, dataKeyBits, hasUnknownPeer }));
   } catch (error) {
     if (error instanceof Malformed) return error.message;
     if (error instanceof RangeError) return ENDS_EARLY;
@@ -150,22 +167,30 @@ function contentKeyBits(head: Uint8Array, start: number): number {
   return number.slice(0, -2) === AES ? (CONTENT_BITS[number.slice(-2)] ?? 0) : 0;
 }
 
+/** RFC 5652 §6.2. */
+const OTHER_KINDS: Readonly<Record<number, string>> = { 1: 'a key agreement', 3: 'a password' };
+const UNKNOWN = 'an algorithm other than RSA and AES key wrap';
+const OTHER_OAEP = 'RSA-OAEP with a label, with a rare hash, or with another hash for MGF1 (the default of Java)';
+
 function recipientIn(
   head: Uint8Array,
   recipient: Element,
   around: readonly Element[],
-): Omit<CmsRecipient, 'dataKeyBits' | 'hasUnknownPeer'> | null {
+): Omit<CmsRecipient, 'dataKeyBits' | 'hasUnknownPeer'> | OtherRecipient {
   // SEQUENCE is KeyTransRecipientInfo, [2] is KEKRecipientInfo. Both are: version, name of the key, algorithm,
   // encrypted key.
   const isKek = recipient.tag === CONTEXT + 2;
-  if (!isKek && recipient.tag !== SEQUENCE) return null;
+  if (!isKek && recipient.tag !== SEQUENCE)
+    return { uses: OTHER_KINDS[recipient.tag - CONTEXT] ?? UNKNOWN, name: new Uint8Array(0) };
   const [, name, algorithm, encrypted] = childrenOf(head, recipient);
+  if (encrypted?.tag === OCTET_STRING + CONSTRUCTED) throw new Malformed(IS_BER);
   if (name === undefined || algorithm?.tag !== SEQUENCE || encrypted?.tag !== OCTET_STRING)
     throw new Malformed('a recipient has no encrypted data key');
   const [oid, parameters] = childrenOf(head, algorithm);
   const number = oidOf(head, oid);
   const found = isKek ? aesAlgorithm(number) : rsaAlgorithm(head, number, parameters);
-  if (found === undefined) return null;
+  if (found === undefined)
+    return { uses: number === RSA_OAEP ? OTHER_OAEP : UNKNOWN, name: head.subarray(name.start, endOf(name)) };
   const [keyId] = isKek ? childrenOf(head, name) : [];
   return {
     algorithm: found,
@@ -195,15 +220,17 @@ function rsaAlgorithm(
   if (number === RSA_ENCRYPTION) return 'rsa-pkcs1';
   if (number !== RSA_OAEP) return undefined;
   const options = parameters === undefined ? [] : childrenOf(head, parameters);
-  if (options.length === 0) return 'rsa-oaep-sha1';
-  const [hash, mask, ...others] = options;
-  if (hash?.tag !== CONTEXT || mask?.tag !== CONTEXT + 1 || others.length > 0) return undefined;
-  const [mgf, mgfHash] = childrenOf(head, elementAt(head, mask.content, SEQUENCE));
-  const hashOf = (place: number): string => oidOf(head, elementAt(head, elementAt(head, place, SEQUENCE).content));
-  const name = hashOf(hash.content);
-  return oidOf(head, mgf) === MGF1 && mgfHash !== undefined && hashOf(mgfHash.start) === name
-    ? HASHES[name]
-    : undefined;
+  // RFC 4055 §4.1: each option has a default, which a message may also spell out.
+  const optionAt = (index: number): readonly Element[] | undefined => {
+    const option = options.find(({ tag }) => tag === CONTEXT + index);
+    return option && childrenOf(head, elementAt(head, option.content, SEQUENCE));
+  };
+  const [[hash] = [], [mgf, mgfHash] = [], [, label] = []] = [optionAt(0), optionAt(1), optionAt(2)];
+  if (label !== undefined && contentOf(head, label).length > 0) return undefined;
+  if (mgf !== undefined && oidOf(head, mgf) !== MGF1) return undefined;
+  const ofLabel = hash === undefined ? SHA_1 : oidOf(head, hash);
+  const ofMask = mgfHash === undefined ? SHA_1 : oidOf(head, childrenOf(head, mgfHash)[0]);
+  return ofLabel === ofMask ? HASHES[ofLabel] : undefined;
 }
 
 /** The parts of a recipient that change together with its encrypted key. */

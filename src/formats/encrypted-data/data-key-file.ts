@@ -5,9 +5,10 @@
  */
 import { charactersOf, isPrintable, LEAST_TEXT_BYTES, textFormOf } from '../../encoding/text-form.ts';
 import {
+  allRecipients,
   type CmsRecipient,
-  cmsRecipients,
   ENDS_EARLY,
+  IS_BER,
   isEnvelopedData,
   type RecipientChange,
   replaceEncryptedKey,
@@ -114,15 +115,24 @@ export function behindIv(file: DataKeyFile, iv: Uint8Array = new Uint8Array(0)):
 }
 
 function cmsFile(head: Uint8Array, size: number, names: readonly Uint8Array[]): DataKeyFile | string {
-  const recipients = cmsRecipients(head);
-  if (recipients === ENDS_EARLY && size > head.length)
+  const all = allRecipients(head);
+  if (all === IS_BER)
+    return `it is a CMS message, and ${IS_BER}; convert it with: openssl cms -cmsout -inform DER -outform DER -in FILE -out NEWFILE`;
+  if (all === ENDS_EARLY && size > head.length)
     return `it is a CMS message whose recipients take more than ${HEAD_BYTES / 1024} KiB, and keyferry reads no more`;
-  if (typeof recipients === 'string') return `it is a damaged CMS message: ${recipients}`;
+  if (typeof all === 'string') return `it is a damaged CMS message: ${all}`;
+  const recipients = all.filter((each) => 'algorithm' in each);
+  const others = all.filter((each) => 'uses' in each);
   const isNamed = ({ keyId, name }: CmsRecipient): boolean =>
     names.some((each) => Buffer.compare(each, keyId ?? name) === 0);
   const named = recipients.filter(isNamed);
   const [only, other] = named.length > 0 ? named : recipients;
-  if (only === undefined) return 'it is a CMS message, but keyferry cannot replace the key of any of its recipients';
+  const own = others.find(({ name }) => name.length > 0 && names.some((each) => Buffer.compare(each, name) === 0));
+  if (only === undefined || (named.length === 0 && own !== undefined)) {
+    const { uses } = own ?? others[0] ?? {};
+    if (uses === undefined) return 'it is a CMS message without a recipient';
+    return `it is a CMS message, but keyferry cannot replace the key of a recipient that uses ${uses}; convert it with its application, and take it off the list`;
+  }
   if (named.length > 1)
     return 'it is a CMS message with several recipients for the old key; convert it with its application, and take it off the list';
   if (other !== undefined)

@@ -1,14 +1,17 @@
 /** Replaces the wrapped data key in messages of `openssl cms`. Then `openssl` opens them with the new key. */
+
 import { execFileSync } from 'node:child_process';
 import { constants, createPrivateKey, privateDecrypt, publicEncrypt, randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { derElement, elementsOf } from '../../../../src/encoding/der.ts';
 import {
   cmsRecipients,
   isEnvelopedData,
   replaceEncryptedKey,
 } from '../../../../src/formats/encrypted-data/cms-recipient.ts';
+import { readDataKeyFile } from '../../../../src/formats/encrypted-data/data-key-file.ts';
 import { unwrapKw, wrapKw } from '../../../../src/keys/aes-key-wrap.ts';
 import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
@@ -113,6 +116,50 @@ describe('a data key under an RSA key', () => {
     const opened = openssl('cms', '-decrypt', '-binary', '-inform', 'DER', '-in', 'new', '-inkey', 'new.key');
     expect(opened.equals(content)).toBe(true);
     expect(readFileSync(at('new')).subarray(-290_000).equals(message.subarray(-290_000))).toBe(true);
+  });
+
+  const read = (message: Buffer) => readDataKeyFile(message.subarray(0, 2000), message.length, []);
+  const isOpened = (message: Buffer): boolean => {
+    writeFileSync(at('new'), message);
+    return openssl('cms', '-decrypt', '-binary', '-inform', 'DER', '-in', 'new', '-inkey', 'old.key').equals(content);
+  };
+
+  /** In a streamed message, no length around the set of recipients has to change. */
+  function withRecipients(change: (recipient: Uint8Array) => Uint8Array): Buffer {
+    const message = encrypt('streamed', '-stream', '-aes-256-cbc', '-recip', 'old.crt', ...OAEP);
+    const start = message.indexOf(Buffer.of(0x31, 0x82));
+    const end = start + 4 + message.readUInt16BE(start + 2);
+    return Buffer.concat([message.subarray(0, start), change(message.subarray(start + 4, end)), message.subarray(end)]);
+  }
+
+  test('in BER is refused with a command that makes it readable', () => {
+    const message = withRecipients((recipient) => Buffer.concat([Buffer.of(0x31, 0x80), recipient, Buffer.alloc(2)]));
+    expect(isOpened(message)).toBe(true);
+    const [, command = ''] = /\(BER\); convert it with: openssl (.*)/.exec(String(read(message))) ?? [];
+    openssl(...command.replace('NEWFILE', 'der').replace('FILE', 'new').split(' '));
+    expect(read(readFileSync(at('der')))).toMatchObject({ algorithm: 'rsa-oaep-sha1' });
+  });
+
+  test('may spell out the empty label of OAEP', () => {
+    const oid = (last: string) => derElement(0x06, Buffer.from(`2a864886f70d0101${last}`, 'hex'));
+    const label = derElement(0xa2, derElement(0x30, oid('09'), derElement(0x04)));
+    const oaep = derElement(0x30, oid('07'), derElement(0x30, label));
+    const message = withRecipients((recipient) =>
+      derElement(0x31, derElement(0x30, ...elementsOf(recipient).with(2, oaep))),
+    );
+    expect(isOpened(message)).toBe(true);
+    expect(read(message)).toMatchObject({ algorithm: 'rsa-oaep-sha1' });
+  });
+
+  test.each([
+    [
+      'another hash for MGF1',
+      ['-recip', 'old.crt', ...OAEP, '-keyopt', 'rsa_oaep_md:sha256', '-keyopt', 'rsa_mgf1_md:sha1'],
+    ],
+    ['with a label', ['-recip', 'old.crt', ...OAEP, '-keyopt', 'rsa_oaep_label:01']],
+    ['a password', ['-pwri_password', 'x']],
+  ])('is refused with its true cause: %s', (cause, options) => {
+    expect(read(encrypt('other', '-aes-256-cbc', ...options))).toMatch(new RegExp(`${cause}.*take it off the list`));
   });
 
   test('is found for each recipient, except for one with a password', () => {
