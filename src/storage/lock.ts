@@ -1,8 +1,9 @@
 /**
  * Locks between processes on one machine. To take a lock, a process opens an empty SQLite database and starts BEGIN
  * EXCLUSIVE. SQLite then locks the file in the operating system. A stopped process (SIGSTOP) keeps its locks. A killed
- * process loses them, so nobody has to clean up. Lock files are never deleted, because two processes that each created
- * a new file would both get the lock. Locks do not work on network file systems (see `assertLocalDisk`).
+ * process loses them, so nobody has to clean up. Two processes that each created a new lock file would both get the
+ * lock, so a caller that deletes its file must compare inodes.
+ * Locks do not work on network file systems (see `assertLocalDisk`).
  *
  * POSIX drops all locks that a process has on a file when the process closes any descriptor of that file
  * (https://www.sqlite.org/howtocorrupt.html §2.2). So only SQLite may open a lock file.
@@ -147,7 +148,8 @@ function readOwner(path: string): LockOwner | null {
   }
 }
 
-async function retryLock(path: string, waitMs: number, isShared = false): Promise<Lock | null> {
+/** Resolves with null if another process keeps the lock for longer than `waitMs`. */
+export async function retryLock(path: string, waitMs: number, isShared = false): Promise<Lock | null> {
   const deadline = performance.now() + waitMs;
   for (;;) {
     const lock = tryLock(path, isShared);

@@ -1,12 +1,18 @@
 /**
  * Locks a file against other runs. They can have different state directories, so the lock lies beside the file. A run
  * deletes its lock when it has finished the file. After a crash, the next run deletes it.
+ *
+ * Taking a lock opens a database, which is slow. So the files of one folder that a run works on at the same time share
+ * one lock: each gets a hard link to it. Another run that opens such a link finds it locked.
  */
-import { constants, rmSync } from 'node:fs';
+
+import { constants, linkSync, rmSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { FileServices } from '../../device/built-in/connection.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { withLock } from '../../storage/lock.ts';
+import { operatorError } from '../../errors/or-error.ts';
+import { type Lock, retryLock } from '../../storage/lock.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { createPrivateFile } from '../../storage/write-file.ts';
 import { failure } from './key-file.ts';
@@ -19,31 +25,70 @@ const fileLockPath = (path: string): string => `${resultPath(path)}.keyferry-loc
 /** A waiting run checks at this interval whether it has been interrupted. */
 const WAIT_MS = 250;
 
+interface HeldLock {
+  readonly lock: Lock;
+  /** The paths that lead to the locked file. */
+  readonly names: Set<string>;
+}
+
+/** Maps a folder to a lock that this process holds there. */
+const SHARED = new Map<string, HeldLock>();
+
 /** Waits for the lock of the file. Rejects with the error of `requireRunning` if this run has to stop first. */
 export async function withFileLock<T>(path: string, run: Run, work: () => Promise<T>): Promise<T> {
-  const lock = fileLockPath(path);
-  const inode = async (): Promise<bigint | undefined> => (await statIfThere(lock))?.ino;
+  const name = fileLockPath(path);
+  const held = joinLock(name) ?? (await takeLock(name, run));
+  if (held === null) return await workWithoutLock(path, work);
+  try {
+    return await work();
+  } finally {
+    leaveLock(name, held);
+  }
+}
+
+function joinLock(name: string): HeldLock | null {
+  const held = SHARED.get(dirname(name));
+  const [existing] = held?.names ?? [];
+  if (held === undefined || existing === undefined) return null;
+  try {
+    linkSync(existing, name);
+  } catch {
+    // Another run has this name, or the file system has no hard links.
+    return null;
+  }
+  held.names.add(name);
+  return held;
+}
+
+/** Returns null if the lock cannot be used. */
+async function takeLock(name: string, run: Run): Promise<HeldLock | null> {
+  const look = () => statSync(name, { bigint: true, throwIfNoEntry: false });
   for (;;) {
-    createPrivateFile(lock);
-    const before = await inode();
-    let isHeld = false;
-    const attempt = async (): Promise<{ readonly value: T } | null> => {
-      isHeld = true;
-      // The last owner has deleted the file while this run waited for it, so another run may hold a lock on a new file.
-      if (before === undefined || (await inode()) !== before) return null;
-      try {
-        return { value: await work() };
-      } finally {
-        rmSync(lock, { force: true });
-      }
-    };
-    try {
-      const done = await withLock({ path: lock, waitMs: WAIT_MS, purpose: path }, attempt);
-      if (done !== null) return done.value;
-    } catch (error) {
-      if (isHeld || !(error instanceof KeyferryError)) throw error;
-      if (error.code !== 'device-busy') return await workWithoutLock(path, work);
-      run.requireRunning();
+    createPrivateFile(name);
+    const before = look();
+    const lock = await retryLock(name, WAIT_MS).catch(operatorError);
+    if (lock instanceof KeyferryError) return null;
+    const now = look();
+    // If the last owner has deleted the file while this run waited for it, another run may hold a lock on a new file.
+    if (lock !== null && now !== undefined && now.ino === before?.ino) {
+      const held = { lock, names: new Set([name]) };
+      // A killed run can leave several links, and their files would wait as long as this lock is shared.
+      if (now.nlink === 1n) SHARED.set(dirname(name), held);
+      return held;
+    }
+    if (lock === null) run.requireRunning();
+    else lock.release();
+  }
+}
+
+function leaveLock(name: string, held: HeldLock): void {
+  held.names.delete(name);
+  try {
+    rmSync(name, { force: true });
+  } finally {
+    if (held.names.size === 0) {
+      if (SHARED.get(dirname(name)) === held) SHARED.delete(dirname(name));
+      held.lock.release();
     }
   }
 }

@@ -1,5 +1,6 @@
 /** Tests the lock that keeps two runs from working on the same file. */
-import { readdirSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { linkSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { withFileLock, withoutFileLock } from '../../../../src/adapters/files/file-lock.ts';
@@ -43,4 +44,29 @@ it('a run that waits for a file can be interrupted, and an error of the work is 
   });
   const failure = new Error('of the work');
   await expect(withFileLock(path, RUNNING, () => Promise.reject(failure))).rejects.toBe(failure);
+});
+
+function isLockedForOthers(path: string): boolean {
+  const module = new URL('../../../../dist/storage/lock.js', import.meta.url);
+  const program = `import("${module}").then(({ tryLock }) => process.stdout.write(String(tryLock(process.argv[1]))))`;
+  return String(execFileSync(process.execPath, ['-e', program, `${path}.reencrypted.keyferry-lock`])) === 'null';
+}
+
+it('a file that shares a lock stays locked for other processes after the first file is finished', async () => {
+  const { dir, path } = aFile();
+  const other = join(dir, 'b');
+  let second: Promise<readonly boolean[]> | undefined;
+  const first: Promise<void> = withFileLock(path, RUNNING, async () => {
+    second = withFileLock(other, RUNNING, () => first.then(() => [path, other].map(isLockedForOthers)));
+  });
+  await first;
+  expect(await second).toEqual([false, true]);
+});
+
+it('the linked locks of a killed run hold up no file', async () => {
+  const { dir, path } = aFile();
+  writeFileSync(`${path}.reencrypted.keyferry-lock`, '');
+  linkSync(`${path}.reencrypted.keyferry-lock`, join(dir, 'b.reencrypted.keyferry-lock'));
+  await Promise.all(['a', 'b', 'c'].map((name) => withFileLock(join(dir, name), RUNNING, async () => name)));
+  expect(readdirSync(dir)).toEqual([]);
 });
