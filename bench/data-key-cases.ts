@@ -3,7 +3,7 @@ import { type CaseOptions, type CaseResult, caseResult, median, round } from './
 import { inPackage } from './compile.ts';
 import { type Cost, DataKeyJob } from './data-key-job.ts';
 
-const GOALS = { loop: 2, baseline: 0.4, growth: 11, megabytes: 400 };
+const GOALS = { loop: 2, 'cut-over': 0.6, idle: 0.5, growth: 11, megabytes: 400 };
 const GROWTH = 10;
 const WAITS_FOR_CUT_OVER = 4;
 const LOWER = { keysPerSecond: null, better: 'lower' } as const;
@@ -45,7 +45,7 @@ export function dataKeyCases(options: DataKeyOptions): CaseResult[] {
       ...LOWER,
       name: `data-keys-${command}`,
       ratio: typical(({ own, earlier }) => own[command].seconds / (earlier?.[command].seconds ?? Number.NaN)),
-      goal: GOALS.baseline,
+      goal: GOALS[command],
       unit: 'share',
       ...(baseline ? {} : { notMeasured: 'needs --baseline DIR' }),
       detail: detailOf(command),

@@ -1,14 +1,8 @@
-/**
- * Finds the rows that people have added to the new manifest of a cut-over. No run converts their files, and their key
- * can be the old one, because a successor usually has the same name.
- */
-import { statSync } from 'node:fs';
-import { requireFiles } from '../device/built-in/built-ins.ts';
+import type { FileStates, ManifestRows } from '../device/built-in/file-states.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
-import { ManifestRows } from '../ledger/manifest-rows.ts';
 import { addTo } from '../lists-by-key.ts';
 
 export interface NewManifest {
@@ -27,9 +21,11 @@ export const wayForAdded = ({ source, rows }: NewManifest): string =>
 
 export class AddedRows {
   readonly #ledger: Ledger;
-  readonly #known = new Map<string, { readonly version: string; readonly manifest: NewManifest }>();
+  readonly #owner: FileStates;
+  readonly #answers = new WeakMap<ManifestRows, NewManifest>();
 
-  constructor(ledger: Ledger) {
+  constructor(ledger: Ledger, owner: FileStates) {
+    this.#owner = owner;
     this.#ledger = ledger;
   }
 
@@ -41,25 +37,21 @@ export class AddedRows {
   }
 
   #after(source: string): NewManifest | null {
-    const stats = statSync(`${source}.new`, { bigint: true, throwIfNoEntry: false });
-    if (stats === undefined) return null;
-    const version = `${stats.size} ${stats.ctimeNs}`;
-    const known = this.#known.get(source);
-    const manifest = known?.version === version ? known.manifest : this.#read(source);
-    this.#known.set(source, { version, manifest });
-    return manifest;
+    const rows = this.#owner.manifestAt(`${source}.new`);
+    if (rows === null) return null;
+    const answer = this.#answers.get(rows) ?? this.#compare(source, rows);
+    this.#answers.set(rows, answer);
+    return answer;
   }
 
-  #read(source: string): NewManifest {
-    const { files } = this.#ledger;
-    const adapter = requireFiles(files.adapter);
-    const rows = new ManifestRows(`${source}.new`, adapter);
+  #compare(source: string, rows: ManifestRows): NewManifest {
+    const [{ files }, owner] = [this.#ledger, this.#owner];
     const added = new Map<string, ListedFile[]>();
     for (const [name, entries] of rows.byName)
       for (const entry of entries) {
         const path = rows.pathOf(entry);
         // The new manifest also keeps the rows of files that a run has seen, and that were taken off the list later.
-        if (files.stateOf(path) !== undefined || adapter.hasRow(path, source) || adapter.readRecord(path) !== null)
+        if (files.stateOf(path) !== undefined || owner.rowsOf(path, source).length > 0 || owner.recordOf(path) !== null)
           continue;
         addTo(added, name, { path, manifest: rows.path, algorithm: entry.algorithm, place: 'old' });
       }

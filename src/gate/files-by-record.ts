@@ -2,6 +2,7 @@
  * Finds listed files by the keys that their records name. A row is not enough: it names only the old key, and people
  * can change it after the conversion.
  */
+
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import type { OpenDevices } from '../device/built-in/connection.ts';
 import {
@@ -10,6 +11,7 @@ import {
   hasRecordedName,
   type ReencryptionRecord,
 } from '../device/built-in/file-record.ts';
+import type { FileStates } from '../device/built-in/file-states.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { orNull } from '../errors/or-error.ts';
 import { labelWithoutVersion } from '../keys/key-name.ts';
@@ -34,11 +36,11 @@ export class FilesByRecord {
   readonly #byName = new Map<string, RecordedKey[]>();
 
   /** Reads the record of every file that a run or a migration of this state directory lists. */
-  constructor(ledger: Ledger) {
+  constructor(ledger: Ledger, owner: FileStates) {
     this.#adapter = requireFiles(ledger.files.adapter);
     for (const file of allFiles(ledger)) {
       // The gate reports a damaged record for the keys that the rows and the journals name.
-      const record = orNull(() => this.#adapter.readRecord(file.path));
+      const record = orNull(() => owner.recordOf(file.path));
       for (const encryption of record === null ? [] : versionsIn(record)) this.#add(encryption, file);
     }
   }
@@ -85,11 +87,10 @@ function allFiles(ledger: Ledger): Iterable<ListedFile> {
 }
 
 /** Returns the serial numbers of the devices to which later migrations have taken files of these old devices. */
-export function laterSerials(ledger: Ledger, old: readonly string[]): ReadonlySet<string> {
-  const adapter = requireFiles(ledger.files.adapter);
+export function laterSerials(ledger: Ledger, old: readonly string[], owner: FileStates): ReadonlySet<string> {
   const serials = new Set<string>();
   for (const { path } of allFiles(ledger)) {
-    const record = orNull(() => adapter.readRecord(path));
+    const record = orNull(() => owner.recordOf(path));
     if (record === null || !earlierRecords(record).some(({ original }) => old.includes(original.key.serial))) continue;
     serials.add(record.original.key.serial).add(record.result.key.serial);
   }

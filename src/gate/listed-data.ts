@@ -2,19 +2,18 @@
 
 import type { BoundDevice } from '../device/adapter.ts';
 import { requireFiles } from '../device/built-in/built-ins.ts';
-import { hasRecordedName, isFormerKey, type ReencryptionRecord } from '../device/built-in/file-record.ts';
+import type { FileHistory, FileStates, ManifestRows } from '../device/built-in/file-states.ts';
 import { inOrder } from '../device/in-parallel.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
-import type { ManifestRows } from '../ledger/manifest-rows.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
-import { statIfThere } from '../storage/read-file.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { adviceFor, adviceForResult, lateWrite, otherListOf, wayToOldFile, whyNoSample } from './file-advice.ts';
+import { adviceFor, otherListOf, wayToOldFile, whyNoSample } from './file-advice.ts';
+import { type FirstLook, firstLook, isReadByNewKey, type Reading, readingWithout } from './file-reader.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { Copy } from './find-substitute.ts';
 import type { OldKey } from './old-key.ts';
@@ -27,20 +26,17 @@ export interface FileContext {
   readonly devices: ReadonlyMap<string, BoundDevice>;
   /** The devices on which the gate tries files that a later migration has converted again. */
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+  /** The owner of a plan or a check. Without one, the gate observes each file again for each question. */
+  readonly fileStates?: FileStates | undefined;
 }
+
+export type OwnedContext = FileContext & { readonly owner: FileStates };
 
 /** `reason` is the end of a sentence about the key. `file` is absent if a whole manifest is in doubt. */
 interface FileNeed {
   readonly file?: string;
   readonly reason: string;
 }
-
-/** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */
-type Reading =
-  | { readonly reader: Locator; readonly isConfirmed?: boolean }
-  | { readonly sampled: Locator }
-  | { readonly cause: 'deleted' | 'under-a-namesake' }
-  | { readonly reason: string };
 
 /** Collects the files that have a reader. Thousands of files have the same few keys. */
 class Readers {
@@ -71,7 +67,8 @@ interface Untried {
 type Stray = ListedFile & { readonly name: string };
 
 export class ListedData {
-  readonly #context: FileContext;
+  readonly #context: OwnedContext;
+  readonly #samples: Samples;
   readonly #indexes: readonly DeviceIndex[];
   readonly #strays = new WeakMap<ManifestRows, Promise<readonly Stray[]>>();
   /** The ledger gets a new list of migrations when one of their files changes. */
@@ -82,9 +79,11 @@ export class ListedData {
   readonly #untried = new WeakMap<Ledger['migrations'], Map<string, Promise<readonly Untried[]>>>();
 
   constructor(context: FileContext, indexes: readonly DeviceIndex[]) {
-    this.#context = context;
+    const owner = context.fileStates ?? requireFiles(context.ledger.files.adapter).newOwner('each-time');
+    this.#context = { ...context, owner };
+    this.#samples = Samples.of(context);
     this.#indexes = indexes;
-    this.#addedRows = new AddedRows(context.ledger);
+    this.#addedRows = new AddedRows(context.ledger, owner);
   }
 
   /** `copies` is null if the key has neither a copy nor a receipt. It is read only as far as the files need it. */
@@ -97,10 +96,11 @@ export class ListedData {
       if (problem !== null)
         return { reason: `the manifest may list files that need it, and has a mistake (${problem}); correct it` };
 
-    const trials = copies && new CopyTrials(copies, Samples.of(this.#context));
+    const trials = copies && new CopyTrials(copies, this.#samples);
     const [read, sampled] = [new Readers(), new Readers()];
     const files = await this.#filesOf(old.record);
-    const look = (file: ListedFile): Promise<FirstLook> => firstLook(file, locator, this.#context);
+    const look = (file: ListedFile): Promise<FirstLook> =>
+      firstLook(file, locator, this.#context, this.#historyOf(file, locator));
     for await (const { file, first, isFinal } of inOrder(files, FILES_AT_ONCE, look)) {
       const reading = isFinal || trials === null ? first : await this.#withCopies(file, first, locator, trials);
       if ('reason' in reading) {
@@ -114,6 +114,15 @@ export class ListedData {
       ? ((await this.#strayNeed(locator, trials)) ?? (await this.#addedNeed(locator, trials)))
       : null;
     return doubt ?? { read, sampled };
+  }
+
+  #historyOf(file: ListedFile, { serial }: Locator): FileHistory {
+    const { ledger } = this.#context;
+    const keysNamed: FileHistory['keysNamed'] = async (side, name) => {
+      const indexes = this.#indexes.filter(({ bound }) => (bound.description.serial === serial) === (side === 'old'));
+      return (await Promise.all(indexes.map((index) => index.named(formsOfName(name))))).flat();
+    };
+    return { isDataKey: ledger.isDataKey(file), keysNamed, ...ledger.files.historyOf(serial) };
   }
 
   async #strayNeed(key: Locator, trials: CopyTrials | null): Promise<FileNeed | null> {
@@ -139,14 +148,15 @@ export class ListedData {
   }
 
   async #withCopies(file: ListedFile, reading: Reading, key: Locator, trials: CopyTrials): Promise<Reading> {
-    const { ledger, devices } = this.#context;
+    const { ledger, devices, owner } = this.#context;
     const adapter = requireFiles(ledger.files.adapter);
+    const seen = await owner.observe(file.path);
     // A copy also reads a result that a wrong row has damaged.
-    const correction = await adapter.whyListedOtherwise(file.path, { manifest: file.manifest, devices });
-    if (correction !== null) return { reason: correction };
+    const { objection } = await owner.stateOf(seen, { manifest: file.manifest, devices });
+    if (objection !== null) return { reason: objection };
     if (!('reason' in reading)) return reading;
 
-    const { state, record } = await adapter.stateOf(file.path);
+    const { state, record } = seen.current;
     const trial = await this.#trialOf(
       state === 'committed' ? { ...file, algorithm: record.result.algorithm } : file,
       key,
@@ -164,8 +174,8 @@ export class ListedData {
   }
 
   async #trialOf(file: ListedFile, key?: Locator): Promise<Trial> {
-    const { files, migrations } = this.#context.ledger;
-    const form = await requireFiles(files.adapter).formOf(file, key);
+    const { migrations } = this.#context.ledger;
+    const form = await this.#context.owner.formOf(file, key);
     const isData = migrations.some(({ manifest }) => manifest?.path === file.manifest);
     return { ...form, mayBeDataKey: form.mayBeDataKey && !isData, listed: file.algorithm };
   }
@@ -175,7 +185,7 @@ export class ListedData {
    * could take its place, or a file for which there is none.
    */
   async copiesForUnconverted(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<readonly Copy[] | FileNeed> {
-    const trials = copies && new CopyTrials(copies, Samples.of(this.#context));
+    const trials = copies && new CopyTrials(copies, this.#samples);
     const found: Copy[] = [];
     for (const { trial, need } of await this.#untriedOn(old.record.locator.serial)) {
       const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
@@ -230,12 +240,10 @@ export class ListedData {
 
   /** Returns null unless files were encrypted with a successor that is lost. `loss` says how it is lost. */
   async whySuccessorIsNeeded(key: KeyRecord, loss: string): Promise<string | null> {
-    const { ledger, devices } = this.#context;
-    const adapter = requireFiles(ledger.files.adapter);
+    const { ledger, owner } = this.#context;
     const files: string[] = [];
     for (const file of ledger.filesOf(key))
-      if (adapter.readRecord(file.path) !== null && !(await isReadByNewKey(file, { ledger, devices })))
-        files.push(file.path);
+      if (owner.recordOf(file.path) !== null && !(await isReadByNewKey(file, this.#context))) files.push(file.path);
     if (files.length === 0) return null;
     const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
     const runs = ledger.files.writersOf(files);
@@ -246,10 +254,11 @@ export class ListedData {
   /** Runs can have put listed files under a copy. Its source may not read their new format. */
   async readersWithoutCopies(copies: readonly Locator[]): Promise<FilesAnswer> {
     const { files } = this.#context.ledger;
+    const { owner } = this.#context;
     const readers = new Readers();
     for (const copy of copies)
       for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
-        const reading = await readingWithout(file, copy, this.#context);
+        const reading = await readingWithout(file, await owner.observe(file.path), copy, this.#context);
         if ('reader' in reading) readers.add(file, reading.reader);
         if (!('reason' in reading)) continue;
         // Older runs than the last cut-over and its conversion may belong to an earlier migration.
@@ -280,12 +289,12 @@ export class ListedData {
     if (!this.#seenPaths.has(next))
       this.#seenPaths.set(next, files.hasRead(next) ? new Set(files.seenIn(next).map((row) => row.path)) : null);
     if (this.#seenPaths.get(next)?.has(path) !== false) return false;
-    return ![manifest, next].some((list) => requireFiles(files.adapter).hasRow(path, list));
+    return ![manifest, next].some((list) => this.#context.owner.rowsOf(path, list).length > 0);
   }
 
   #recordedUnder(key: Locator): Promise<readonly ListedFile[]> {
     const { ledger, devices } = this.#context;
-    const byRecord = this.#byRecord.get(ledger.migrations) ?? new FilesByRecord(ledger);
+    const byRecord = this.#byRecord.get(ledger.migrations) ?? new FilesByRecord(ledger, this.#context.owner);
     this.#byRecord.set(ledger.migrations, byRecord);
     return byRecord.of(key, devices);
   }
@@ -299,8 +308,7 @@ export class ListedData {
 
   /** Returns one stray row for each algorithm, because the others have the same answer. */
   async #findStrays(manifest: ManifestRows): Promise<readonly Stray[]> {
-    const { ledger, devices } = this.#context;
-    const adapter = requireFiles(ledger.files.adapter);
+    const { ledger, devices, owner } = this.#context;
     const unknown = new Set(manifest.byName.keys());
     for (const { locator } of unknown.size === 0 ? [] : ledger.keys())
       if (locator.class !== 'public') for (const name of manifest.namesOf(formsOfKey(locator))) unknown.delete(name);
@@ -310,10 +318,9 @@ export class ListedData {
       for (const row of manifest.byName.get(name) ?? []) {
         if (strays.has(row.algorithm)) continue;
         const path = manifest.pathOf(row);
-        const isConverted =
-          (await adapter.stateOf(path)).state === 'committed' &&
-          (await adapter.whyUnreadable(path, devices)) === null &&
-          (await adapter.whyListedOtherwise(path, { manifest: manifest.path, devices })) === null;
+        const seen = await owner.observe(path);
+        const state = await owner.stateOf(seen, { manifest: manifest.path, devices });
+        const isConverted = state.name === 'in-place' && (await owner.whyUnreadable(seen, devices)) === null;
         if (!isConverted) strays.set(row.algorithm, { ...row, name, path, manifest: manifest.path, place: 'old' });
       }
     }
@@ -328,91 +335,3 @@ export class ListedData {
 
 /** Files that are read at the same time share the call that proves their new key. */
 const FILES_AT_ONCE = 32;
-
-interface FirstLook {
-  readonly file: ListedFile;
-  readonly first: Reading;
-  /** True if no copy of the key can change the answer. */
-  readonly isFinal: boolean;
-}
-
-async function firstLook(file: ListedFile, key: Locator, context: FileContext): Promise<FirstLook> {
-  const original = await requireFiles(context.ledger.files.adapter).changedOriginal(file.path, key);
-  if (original !== null) return { file, first: { reason: lateWrite(file.path, original) }, isFinal: true };
-  const first = await readingWithout(file, key, context);
-  return { file, first, isFinal: 'cause' in first };
-}
-
-/** Looks in the record of the file for another key than `key`, and tries that key on its device. */
-async function readingWithout(file: ListedFile, key: Locator, context: FileContext): Promise<Reading> {
-  const { ledger, readers = [] } = context;
-  const devices = new Map([...readers, ...context.devices]);
-  const { path, manifest } = file;
-  const adapter = requireFiles(ledger.files.adapter);
-  const current = await adapter.stateOf(path);
-  const { state, record } = current;
-  const advice = (): string => adviceFor(file, key, { ledger, devices });
-  if (record === null) return { reason: `it has not been re-encrypted; ${advice()}` };
-  if (await adapter.isResultKey(path, record, key, devices)) {
-    // `NAME.original` is no substitute, because applications read only the file that is in place.
-    if (!(await adapter.isOriginalInPlace(path, record)))
-      return { reason: `it is encrypted with this key; ${adviceForResult(file, key, ledger) ?? advice()}` };
-    if (await adapter.readsOriginal(path, record, devices)) return { reader: record.original.key };
-    return {
-      reason:
-        'its result is encrypted with this key, and no open device reads the old file; cut over, or roll back the run that wrote the result',
-    };
-  }
-  // Another key has the name of the lost new key, and the unchanged result cannot need it.
-  if (state !== 'none' && hasRecordedName(record.result, key)) return { cause: 'under-a-namesake' };
-  const correction = await adapter.whyListedOtherwise(path, { manifest, devices, key }, current);
-  if (correction !== null) return { reason: correction };
-  if (isFormerKey(record, key)) return await readingAfterLaterMigration(file, record, { ledger, devices });
-  if (state === 'ready') {
-    const isOfMigration = ledger.manifestsOf(key.serial).some((each) => each.path === manifest);
-    return {
-      reason: `its result is not in its place yet; run ${isOfMigration ? 'migrate --cut-over' : 'commit-data'} first`,
-    };
-  }
-  if (state === 'committed') return await readingOfResult(file, record, { ledger, devices });
-  const reason = await adapter.whyChangedNeeds(path, record, { devices, manifest, advice: advice() });
-  if (reason !== null) return { reason };
-  return (await statIfThere(path)) === null ? { cause: 'deleted' } : { reader: record.result.key };
-}
-
-async function readingOfResult(
-  { path }: ListedFile,
-  record: ReencryptionRecord,
-  { ledger, devices }: FileContext,
-): Promise<Reading> {
-  const current = { state: 'committed', record } as const;
-  const reason = await requireFiles(ledger.files.adapter).whyUnreadable(path, devices, { current });
-  if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
-  const commit = ledger.files.writersOf([path]).slice(0, 1);
-  return { reason: `${reason}; if that key is lost for good, ${wayToOldFile(path, commit)}` };
-}
-
-/** A later migration has taken over the file, so one of the keys of that migration must read it. */
-async function readingAfterLaterMigration(
-  file: ListedFile,
-  record: ReencryptionRecord,
-  context: FileContext,
-): Promise<Reading> {
-  const adapter = requireFiles(context.ledger.files.adapter);
-  if (await adapter.isOriginalInPlace(file.path, record)) {
-    if (await adapter.readsOriginal(file.path, record, context.devices)) return { reader: record.original.key };
-  } else if (await isReadByNewKey(file, context)) return { reader: record.result.key };
-  return {
-    reason:
-      'a later migration has converted it again, and no open device reads it; add the new device of that migration to the devices file, or run the check of that migration for the reason',
-  };
-}
-
-async function isReadByNewKey(
-  { path, manifest }: Pick<ListedFile, 'path' | 'manifest'>,
-  { ledger, devices }: FileContext,
-): Promise<boolean> {
-  const adapter = requireFiles(ledger.files.adapter);
-  if ((await adapter.whyUnreadable(path, devices)) === null) return true;
-  return await adapter.isRewrittenWithNewKey(path, { manifest, devices });
-}

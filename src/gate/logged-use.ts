@@ -18,7 +18,7 @@ const MISSING = 'the record of what the audit log has shown since step 2 is miss
 export async function answerOfLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Promise<Answer | undefined> {
   const { context, old } = key;
   const steps = context.ledger.loggedStatementsOf(old.record.locator.serial);
-  const record = await context.ledger.readUsage(old.bound.device);
+  const record = await context.ledger.project.readUsage(old.bound.device);
   if (record === null) return undefined;
   const use = await useOfKey(key, usesSinceStep2(record, steps));
   const ofUse = use && (await judgeUse(key, use, stated));
@@ -68,7 +68,7 @@ async function reportUse(key: KeyAtRisk, use: RecordedUse, fact: string): Promis
   if (use.outdated === undefined) {
     const recorded = context.ledger.loggedStatementsOf(old.record.locator.serial).map(({ text }) => text);
     const outdated = [...new Set([...recorded, ...presentStatements(key)])];
-    await context.ledger.readUsage(old.bound.device, { ...use, outdated });
+    await context.ledger.project.readUsage(old.bound.device, { ...use, outdated });
   }
   const reason = `${fact}; stop that application, ${NEW_STATEMENT}, and ${STEP_2}`;
   return { ...open('in-use', reason), needsNewStatement: true };

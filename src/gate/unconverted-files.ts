@@ -1,11 +1,10 @@
 /** Finds the listed files of a device that no key has decrypted yet. Only their rows say which key they are under. */
-import { requireFiles } from '../device/built-in/built-ins.ts';
+import { FINISHED } from '../device/built-in/file-record.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
-import { statIfThere } from '../storage/read-file.ts';
-import type { FileContext } from './listed-data.ts';
+import type { OwnedContext } from './listed-data.ts';
 
 export interface UnconvertedFile {
   readonly file: ListedFile;
@@ -13,7 +12,7 @@ export interface UnconvertedFile {
   readonly named?: KeyEntry;
 }
 
-export async function* unconvertedFiles(serial: string, context: FileContext): AsyncIterable<UnconvertedFile> {
+export async function* unconvertedFiles(serial: string, context: OwnedContext): AsyncIterable<UnconvertedFile> {
   for (const listed of listedOn(serial, context.ledger))
     if (!(await wasDecrypted(listed.file, context).catch(falseIfUnreadable))) yield listed;
 }
@@ -37,15 +36,12 @@ function listedOn(serial: string, ledger: Ledger): Iterable<UnconvertedFile> {
   return files.values();
 }
 
-async function wasDecrypted({ path, manifest }: ListedFile, context: FileContext): Promise<boolean> {
-  const { files } = context.ledger;
-  const adapter = requireFiles(files.adapter);
-  const current = await adapter.stateOf(path);
-  const { state, record } = current;
+async function wasDecrypted({ path, manifest }: ListedFile, context: OwnedContext): Promise<boolean> {
+  const { ledger, owner, readers = [] } = context;
+  const seen = await owner.observe(path);
   // People can delete a record after the cut-over.
-  if (record === null) return files.placeOf(path) === 'in-place';
-  const question = { manifest, devices: new Map([...(context.readers ?? []), ...context.devices]) };
-  if ((await adapter.whyListedOtherwise(path, question, current)) !== null) return false;
-  if (state !== 'none' || (await statIfThere(path)) === null) return true;
-  return (await adapter.isOriginalInPlace(path, record)) || (await adapter.isRewrittenWithNewKey(path, question));
+  if (seen.latest === null) return ledger.files.placeOf(path) === 'in-place';
+  const state = await owner.stateOf(seen, { manifest, devices: new Map([...readers, ...context.devices]) });
+  if (state.objection !== null) return false;
+  return !seen.isThere || seen.isOriginal || Object.hasOwn(FINISHED, state.name);
 }

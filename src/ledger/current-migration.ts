@@ -2,9 +2,10 @@
  * A migration as its file and its lists say it now. Runs only tell what has happened, so the gate learns from here what
  * people have written down since. session/project/read-migration.ts finds and reads the files.
  */
+
+import type { ManifestRows } from '../device/built-in/file-states.ts';
 import type { Locator, NewName } from '../keys/key-record.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
-import type { ManifestRows } from './manifest-rows.ts';
 
 /** The inputs with which people let keys go. */
 export interface Consent {
@@ -76,6 +77,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly requests: string;
   /** The path of the folder into which people put the certificates of successors. */
   readonly certificates: string;
+  /** True if a playbook of the operator makes the cut-over. It need not write a new manifest. */
+  readonly hasOwnCutOver: boolean;
   /** The path of the list of objects that stay behind. */
   readonly leave: string | undefined;
   /**

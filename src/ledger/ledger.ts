@@ -5,22 +5,15 @@
  * the ledger, and the gate reads it.
  */
 
-import type { KeyDevice, OtherObject } from '../device/adapter.ts';
+import type { OtherObject } from '../device/adapter.ts';
 import { isPublicObject } from '../device/adapter.ts';
+import type { ManifestRows } from '../device/built-in/file-states.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
 import { fingerprintOf } from '../keys/fingerprint.ts';
 import { formsOfKey, hasName, type Versioned } from '../keys/key-name.ts';
-import {
-  canReadData,
-  carriesMark,
-  type KeyRecord,
-  type Locator,
-  labelHex,
-  locatorName,
-  pairOf,
-} from '../keys/key-record.ts';
+import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
@@ -34,14 +27,11 @@ import {
   type ObjectEntry,
   type Witness,
 } from './entry.ts';
-import type { Reading } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
-import type { ManifestRows } from './manifest-rows.ts';
+import { NO_PROJECT, type Project } from './project.ts';
 import type { Grounds } from './records.ts';
-import type { TrustRecord } from './trust-record.ts';
 import { isSigner, isTrustedDirectly } from './trust-rule.ts';
-import type { RecordedUse, UsageRecord } from './usage-record.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -96,17 +86,9 @@ export class Ledger {
   knownAt = 0;
   /** True if a service has got the material of any key. */
   hasServices = false;
-  migrations: readonly CurrentMigration[] = [];
-  /** Reads the migrations again if their files have changed. A run can wait for days before it destroys a key. */
-  refresh = (): Promise<void> => Promise.resolve();
-  /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
-  keysSince: (reading: Reading, keys: readonly KeyRecord[]) => Promise<readonly KeyRecord[]> = async () => [];
+  readonly project: Project;
   /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
   firstReadings: ReadonlyMap<string, number> = new Map();
-  /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
-  bindTrust: TrustRecord['bind'] = async () => true;
-  /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
-  readUsage: (device: KeyDevice, reported?: RecordedUse) => Promise<UsageRecord | null> = async () => null;
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
@@ -118,6 +100,14 @@ export class Ledger {
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #oldest: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
+
+  constructor(project = NO_PROJECT) {
+    this.project = project;
+  }
+
+  get migrations(): readonly CurrentMigration[] {
+    return this.project.migrations;
+  }
 
   /** Returns the facts about a key, or undefined if there are none, or if they are about another key with its name. */
   find({

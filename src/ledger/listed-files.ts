@@ -1,11 +1,13 @@
 /**
  * Knows which files and data keys were encrypted with an old key, and which of them still need it. This file has the
- * lists that runs have read, and manifest-rows.ts those of today. Other data can exist anywhere, so an old key counts
+ * lists that runs have read, and `ManifestRows` those of today. Other data can exist anywhere, so an old key counts
  * as needed until somebody says in the input `elsewhere` that nothing else needs it.
  */
 
 import { hash } from 'node:crypto';
-import type { CutOverQuestion, FileRow, FilesAdapter } from '../device/built-in/files-adapter.ts';
+import { isAbsolute } from 'node:path';
+import type { Cells, FileHistory } from '../device/built-in/file-states.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -68,8 +70,6 @@ interface FileList {
   readonly rows: ReadonlyMap<string, readonly SeenRow[]>;
 }
 
-type Cells = FileRow['values'];
-
 /** A short digest, because a wave can leave 100,000 rows for later. */
 const rowMark = (path: string, { key, algorithm, iv }: Cells): string =>
   hash('sha256', JSON.stringify([path, key, algorithm, iv?.toLowerCase()]), 'buffer').toString('latin1', 0, 12);
@@ -100,9 +100,11 @@ export class ListedFiles {
     return new Set([...this.#states.values()].map(({ run }) => run));
   }
 
-  /** Replaces the earlier list with the same inputs. So an empty list removes all needs of the earlier list. */
+  /** Replaces the earlier reading of the same list. So an empty list removes all needs of the earlier list. */
   addList(inputs: PlanHead['inputs'], seen: readonly SeenRow[]): void {
     const { manifest } = inputs;
+    // The conversion and the cut-over read one manifest, but have different inputs.
+    const name = typeof manifest === 'string' && isAbsolute(manifest) ? manifest : JSON.stringify(inputs);
     const rows = new Map<string, SeenRow[]>();
     const forms = new Map<string, readonly string[]>();
     for (const row of seen) {
@@ -110,8 +112,8 @@ export class ListedFiles {
       for (const form of forms.get(row.key) ?? []) addTo(rows, form, row);
     }
     // The list that was read last comes last, so its row counts if several lists name a file.
-    this.#lists.delete(JSON.stringify(inputs));
-    this.#lists.set(JSON.stringify(inputs), { manifest: typeof manifest === 'string' ? manifest : null, rows });
+    this.#lists.delete(name);
+    this.#lists.set(name, { manifest: typeof manifest === 'string' ? manifest : null, rows });
     this.#listedPaths = undefined;
   }
 
@@ -163,20 +165,21 @@ export class ListedFiles {
     this.#digests.set(path, digest);
   }
 
-  /** Returns the cut-over that has taken the file away from this key, unless it was rolled back. */
-  cutOverFrom(path: string, old: Omit<ResultKey, 'from'>): CutOverQuestion['cutOver'] {
-    const result = this.#resultKeys.get(path);
-    if (result?.from !== old.serial || this.placeOf(path) !== 'in-place') return undefined;
-    const isNextRotation = result.serial === old.serial && result.name === old.name;
-    return isNextRotation ? undefined : { digest: this.#digests.get(path) };
+  /** Says what runs have done with the files of this old device. A cut-over that was rolled back does not count. */
+  historyOf(serial: string): Pick<FileHistory, 'cutOverFrom' | 'wasListedAs'> {
+    return {
+      wasListedAs: (path, cells) => this.#unconvertedRows.has(rowMark(path, cells)),
+      cutOverFrom: (path, key) => {
+        const result = this.#resultKeys.get(path);
+        if (result?.from !== serial || this.placeOf(path) !== 'in-place') return undefined;
+        const isNextRotation = result.serial === serial && result.name === key;
+        return isNextRotation ? undefined : { digest: this.#digests.get(path) };
+      },
+    };
   }
 
   noteUnconverted(path: string, cells: Cells): void {
     this.#unconvertedRows.add(rowMark(path, cells));
-  }
-
-  wasListedAs(path: string, cells: Cells): boolean {
-    return this.#unconvertedRows.has(rowMark(path, cells));
   }
 
   /** True if a run has converted the file, and a list still names it under any key. */

@@ -1,6 +1,6 @@
 /**
  * Does everything that can be done now for a migration: it plans, asks for confirmation, runs the stages, and checks
- * the devices. It has no state of its own, and goes by what the devices and the ledger show, so it is always safe to
+ * the devices. It goes by what the devices and the ledger show, so it is always safe to
  * repeat. It never switches off or destroys a key.
  */
 
@@ -12,6 +12,7 @@ import { readLeaveList } from '../ledger/leave-list.ts';
 import { isRetiring } from '../playbook/stages.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { type Caller, withDevicePool } from '../session/caller.ts';
+import { KeptHistory } from '../session/project/kept-history.ts';
 import type { Follow } from '../session/runs/start-run.ts';
 import type { Progress } from '../standing/next-command.ts';
 import { isOver } from '../standing/run-record.ts';
@@ -107,7 +108,7 @@ const isSaving = ({ out, wantsPlan }: MigrateOptions): boolean => out !== undefi
 async function open(caller: Caller, asked: MigrateOptions, callbacks: MigrationCallbacks): Promise<Command> {
   const saved = await savedPlanOf(asked);
   const wave = saved === undefined ? asked.wave : (saved.head.wave ?? undefined);
-  const options = { ...asked, wave, dryRun: asked.dryRun || isSaving(asked) };
+  const options = { ...asked, wave, dryRun: asked.dryRun || isSaving(asked), history: new KeptHistory() };
   return { work: await openMigration(caller, options, callbacks.follow), options, callbacks, saved, runs: [] };
 }
 

@@ -1,5 +1,5 @@
 /** Plans all stages of one `migrate`, and finds what the migration will ask for. It changes no device. */
-import { SharedReadings } from '../device/built-in/shared-readings.ts';
+
 import { markClaims } from '../journal/device-claims.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { locatorName } from '../keys/key-record.ts';
@@ -7,6 +7,7 @@ import type { LeaveList } from '../ledger/leave-list.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import type { OpenWorkDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
+import { loadFileJob } from '../session/project/file-job.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
 import { mergeTasks, type Task } from '../standing/tasks.ts';
 import { type FoundStages, fileStages, findKeyStages, otherStages } from './find-stages.ts';
@@ -47,8 +48,13 @@ export async function planMigration(
   const stageTasks = new StageTasks(lossesIn(givenInputs(work).allow_lost));
   let known: FileKnowledge | undefined;
   for (const stage of options.items && !isSaving ? stages.map((each) => ({ ...each, listsKeys: true })) : stages) {
+    if (saved === undefined && !isSaving && planned.isCutOverAlready(stage)) continue;
     const hasFiles = stage.input?.manifest !== undefined;
-    if (hasFiles) known ??= { ledger: await ledgerIn(options.home, options), readings: new SharedReadings() };
+    if (hasFiles)
+      known ??= {
+        ledger: await ledgerIn(options.home, options),
+        fileStates: (await loadFileJob()).files.newOwner('once'),
+      };
     const plan = await planned.add(stage, since, hasFiles ? known : undefined);
     stageTasks.add(stage, plan);
     file?.add(stage, plan);

@@ -32,6 +32,10 @@ export class PlannedStages {
   readonly #given: GivenConsents;
   readonly #manifests: FoundStages['manifests'];
   readonly #plans = new Map<Stage, StageDocument>();
+  /** For each cut-over: the number of files that are in place, although the new manifest or the ledger lacks that. */
+  readonly #unrecorded = new Map<Stage, number>();
+  /** The manifests whose files are all proven to be in place, and recorded as such. */
+  readonly #finished = new Set<string | undefined>();
   readonly #heads: PlanHead[] = [];
   /** Only the first stage can reuse its plan. Its run changes the devices, so the later stages are planned again. */
   #first: { readonly stage: Stage; readonly earlier: EarlierPlan } | undefined;
@@ -54,6 +58,16 @@ export class PlannedStages {
     return finalSentencesOfAll(this.#heads);
   }
 
+  /** The number of files for which a cut-over only has to be finished. */
+  get unrecordedFiles(): number {
+    return [...this.#unrecorded.values()].reduce((sum, count) => sum + count, 0);
+  }
+
+  /** True for a cut-over that needs no plan, because the plan of its conversion has found each file in place. */
+  isCutOverAlready({ name, input }: Stage): boolean {
+    return name === 'cut-over' && this.#finished.has(input?.manifest);
+  }
+
   documentOf(stage: Stage): StageDocument {
     const document = this.#plans.get(stage);
     if (document === undefined) throw new Error(`the stage ${stage.name} has no plan`);
@@ -66,6 +80,9 @@ export class PlannedStages {
     const document = this.#withLater(stage, stageDocument(stage, read.plan));
     this.#plans.set(stage, document);
     this.#heads.push(read.plan.head);
+    if (stage.name === 'cut-over' && known) this.#unrecorded.set(stage, await countUnrecorded(read.plan, stage, known));
+    if (isConverting(stage.name) && known && (await isFinished(read.plan, stage, known)))
+      this.#finished.add(stage.input?.manifest);
     const canBeFirst = this.#first === undefined && !document.isLater && !lacksFolder(stage) && this.isAllowed(stage);
     if (since !== null && canBeFirst) this.#first = { stage, earlier: { ...read, since } };
     return read.plan;
@@ -88,11 +105,12 @@ export class PlannedStages {
     return first?.stage === stage ? first.earlier : undefined;
   }
 
-  consentFor({ name }: Stage): StageConsent {
+  consentFor(stage: Stage): StageConsent {
+    const { name } = stage;
     return {
       allowPlaintext: this.#given.allowPlaintext,
       skipBlocked: name !== 'cut-over',
-      isRereading: this.#manifests.get(name)?.hasLostRows === true,
+      isRereading: this.#manifests.get(name)?.hasLostRows === true || (this.#unrecorded.get(stage) ?? 0) > 0,
     };
   }
 
@@ -144,6 +162,25 @@ export class PlannedStages {
     if (stage.name === 'data') return document;
     return { ...document, isLater: true, exposesPlaintext: document.exposesPlaintext || stage.name === 'deks' };
   }
+}
+
+async function isFinished(plan: Plan, stage: Stage, known: FileKnowledge): Promise<boolean> {
+  for (const { action, source } of plan.items) {
+    if (action !== 'duplicate' || source.kind !== 'file') return false;
+    if ((await known.fileStates.observe(source.path)).current.state !== 'committed') return false;
+  }
+  return plan.items.length > 0 && (await countUnrecorded(plan, stage, known)) === 0;
+}
+
+/** The disk may have been full for the new manifest, or another state directory has made the cut-over. */
+async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStates }: FileKnowledge): Promise<number> {
+  let count = 0;
+  for (const { action, source } of items) {
+    if (action !== 'duplicate' || source.kind !== 'file') continue;
+    const isBehind = fileStates.isNewRowBehind(await fileStates.observe(source.path), stage.input?.manifest ?? '');
+    if (isBehind || ledger.files.placeOf(source.path) !== 'in-place') count += 1;
+  }
+  return count;
 }
 
 export const awaitsRecipient = ({ skipped }: StageDocument): boolean =>

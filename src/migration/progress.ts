@@ -15,7 +15,7 @@ import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import { migrationOf, type PlanHead, stageOf } from '../plan-model/model.ts';
 import { readMigration, refuseTrustInput } from '../playbook/migration-file.ts';
 import { routesBetween } from '../playbook/shipped.ts';
-import { STAGE_NAMES } from '../playbook/stages.ts';
+import { isConverting, STAGE_NAMES } from '../playbook/stages.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
 import { namedDevice } from '../session/devices/open-devices.ts';
@@ -28,6 +28,7 @@ import { keyListOf } from '../session/runs/ready-run.ts';
 import type { Follow } from '../session/runs/start-run.ts';
 import { isOver } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
+import { hasTouchedFiles } from './outdated-run.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { givenInputs, type MigrationOptions, type Work } from './stage.ts';
 
@@ -175,8 +176,13 @@ export async function resumeOwnRuns(
       await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
       continue;
     }
-    await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
-    const how = { run, mode: 'resume', concurrency: options.concurrency ?? null } as const;
+    const isOutdated = isConverting(stage) && (await hasTouchedFiles(options.home, run));
+    if (isOutdated)
+      await caller.notice(
+        `Files of run ${run} (${record.plan.playbook}) have been written since its plan. The run is cancelled and keeps its results, and the other files are planned again.`,
+      );
+    else await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
+    const how = { run, mode: isOutdated ? 'cancel' : 'resume', concurrency: options.concurrency ?? null } as const;
     const migrationInputs = stage === 'retire-3' ? await withWaitingTime(work, record.plan) : options.input;
     const result = await continueRun(
       caller,
@@ -184,7 +190,8 @@ export async function resumeOwnRuns(
       how,
       work.follow,
     );
-    results.push(result);
+    const isClosed = isOutdated && isOver(result.state) && result.leftovers.length + result.counts.needsAttention === 0;
+    if (!isClosed) results.push(result);
     if (!isOver(result.state)) break;
   }
   return results;

@@ -41,7 +41,8 @@ export class RemainingWork {
   /** `objects` are those for which the old device is still needed. */
   constructor(work: OpenMigration, objects: readonly CheckedObject[], attempt: Attempt) {
     const { planned, stageTasks, given, listed, versions } = attempt;
-    const options = optionTasks(planned.documents, given);
+    const hasOpenFile = objects.some(({ result }) => result.file !== undefined);
+    const options = optionTasks(planned.documents, given, hasOpenFile ? planned.unrecordedFiles : 0);
     const waitsForPlaintext = plaintextTest(attempt);
     for (const object of objects) {
       const version = 'key' in object ? versions.stateOf(object.key) : undefined;

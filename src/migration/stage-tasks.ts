@@ -77,7 +77,11 @@ export const exposingStages = (stages: readonly StageDocument[]): readonly Stage
   stages.filter((stage) => isOpen(stage) && willExpose(stage));
 
 /** Returns the tasks of the stages that have not run, and that need an option which the operator has not given. */
-export function optionTasks(stages: readonly StageDocument[], given: GivenConsents): readonly Task[] {
+export function optionTasks(
+  stages: readonly StageDocument[],
+  given: GivenConsents,
+  unrecordedFiles = 0,
+): readonly Task[] {
   const exposing = given.allowPlaintext ? [] : exposingStages(stages);
   // A cut-over that was planned before its files has no results if the stage that converts them was blocked.
   const isConverted = stages.some(({ stage, run, isLater }) => isConverting(stage) && (run !== undefined || isLater));
@@ -86,5 +90,7 @@ export function optionTasks(stages: readonly StageDocument[], given: GivenConsen
   );
   const amountsOf = (all: readonly StageDocument[]) =>
     all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
-  return consentTasks(amountsOf(exposing), amountsOf(committing), stages.some(awaitsRecipient));
+  const isUnfinished = !given.cutOver && committing.length === 0 && unrecordedFiles > 0;
+  const committed = isUnfinished ? [{ noun: 'file', count: unrecordedFiles }] : amountsOf(committing);
+  return consentTasks(amountsOf(exposing), committed, stages.some(awaitsRecipient));
 }

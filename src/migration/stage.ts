@@ -1,7 +1,7 @@
 /** One stage of a migration is one ordinary run of a playbook. This file plans it, runs it and describes it. */
 
 import { existsSync } from 'node:fs';
-import type { SharedReadings } from '../device/built-in/shared-readings.ts';
+import type { FileStates } from '../device/built-in/file-states.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -142,7 +142,7 @@ export const planStage = async (work: Work, stage: Stage): Promise<Plan> => (awa
 /** The plans for listed files share these, as long as no run comes between them. */
 export interface FileKnowledge {
   readonly ledger: Ledger;
-  readonly readings: SharedReadings;
+  readonly fileStates: FileStates;
 }
 
 /** Like `planStage`. The result has all that a run needs to start from this plan. */
@@ -157,7 +157,7 @@ export async function readStage(work: Work, stage: Stage, known?: FileKnowledge)
     ...known,
   } as const;
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
-  const plan = await planFor(work.caller, bound, options, known?.readings).finally(bound.close);
+  const plan = await planFor(work.caller, bound, options, known?.fileStates).finally(bound.close);
   if (stage.name === 'escrow') work.escrowGaps?.notePlan(plan);
   return { plan, inventory: bound.inventory };
 }
@@ -165,7 +165,7 @@ export async function readStage(work: Work, stage: Stage, known?: FileKnowledge)
 export interface StageConsent {
   readonly allowPlaintext: boolean;
   readonly skipBlocked: boolean;
-  /** True if a run starts although no item moves, so that the ledger learns which rows have left the manifest. */
+  /** True if a run starts although no item moves, because the ledger or the new manifest is behind. */
   readonly isRereading?: boolean;
   /** Gets the plan while the devices are claimed. If it rejects, nothing is changed. */
   readonly confirm?: ((plan: StageDocument) => Promise<void>) | undefined;

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import { SharedReadings } from '../device/built-in/shared-readings.ts';
+import type { FileStates } from '../device/built-in/file-states.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { OpenFolders } from '../gate/folder-pairs.ts';
 import { GroundsCounter, groundsInWords, hasGrounds } from '../gate/grounds.ts';
@@ -66,7 +66,7 @@ export interface MakePlanOptions {
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */
   readonly trials?: TrialMemory | undefined;
-  readonly readings?: SharedReadings | undefined;
+  readonly fileStates?: FileStates | undefined;
   /** True if keys will probably move, so that it pays to prepare their trials before they are known. */
   readonly expectsMoves?: boolean;
   readonly now?: () => Date;
@@ -105,7 +105,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     openFolders: options.openFolders,
     escrows: options.escrows,
     readers: options.readers,
-    readings: options.readings ?? new SharedReadings(),
+    fileStates: options.fileStates ?? (playbook.files ?? ledger.files.adapter)?.newOwner('once'),
     warnings: gateWarnings,
     grounds: counter,
     namesDifferences: true,

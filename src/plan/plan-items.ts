@@ -235,7 +235,7 @@ async function fileCandidates(
   list: KeyList | undefined,
   certificates: Limits['certificates'],
 ): Promise<Candidates> {
-  const { source, files } = await itemFiles(over, context.planScope, { onProgress, readings: context.readings });
+  const { source, files } = await itemFiles(over, context.planScope, { onProgress, fileStates: context.fileStates });
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
   const skipped: (string | undefined)[] = [];
@@ -246,14 +246,15 @@ async function fileCandidates(
   const { conversionNotes, judgeByRecord } = await import('./selection/recorded-files.ts');
   const own = files.filter((_, at) => skipped[at] === undefined);
   const notes = await conversionNotes(own, source, context);
-  const verdicts = await inParallel(files.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
+  const named = await withNewKeys(files, context);
+  const verdicts = await inParallel(named.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
     skipped[at] === undefined ? await judgeByRecord(file, source, context) : { skip: skipped[at] },
   );
   const likeOf = (path: string): JudgedCertificate => {
     const like = certificates?.get(path)?.like;
     return like === undefined ? {} : { like };
   };
-  const candidates = (await withNewKeys(files, context)).map(
+  const candidates = named.map(
     ({ path, name, size, row, problem, place }, at): Candidate => ({
       key: itemKey(createHash('sha256').update(`file/${path}`).digest().toString('hex', 0, 8)),
       label: name,

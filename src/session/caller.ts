@@ -7,6 +7,7 @@ import type { Secret } from '../keys/secret.ts';
 import type { PlanProgress } from '../plan/plan-items.ts';
 import type { TrialMemory } from '../plan/wrapping/trials.ts';
 import { DEFAULT_SESSIONS, DevicePool } from './devices/device-pool.ts';
+import type { KeptHistory } from './project/kept-history.ts';
 
 export interface Caller {
   /** The variables that devices files and inputs can name. */
@@ -51,6 +52,8 @@ export interface SessionOptions {
   readonly migrationFile?: string | undefined;
   /** The inputs that the command lays over those of that file. */
   readonly migrationInputs?: Readonly<Record<string, string>>;
+  /** Set by a command whose phases each need the ledger. */
+  readonly history?: KeptHistory | undefined;
   /** The address of a database. */
   readonly journal?: string;
   readonly retryPin: boolean;

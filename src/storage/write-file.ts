@@ -37,6 +37,8 @@ export interface WriteOptions extends PublishOptions {
    * this file after a failure, and before the next attempt. Without it, the caller need not clean up.
    */
   readonly temporary?: string;
+  /** Gets the path of the complete file before it has its name. */
+  readonly finish?: ((temporary: string) => Promise<void>) | undefined;
 }
 
 /**
@@ -56,6 +58,7 @@ export async function writeWholeFile(
       await file.chmod(mode).catch(ignoreFixedMode);
       if (options.isSecret === true) requirePrivate(path, (await file.stat()).mode);
       await file.writeFile(content);
+      await options.finish?.(temporary);
       await file.sync();
     } finally {
       await file.close();

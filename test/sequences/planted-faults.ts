@@ -81,9 +81,9 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a file that was written with the old key after its commit counts as safe',
     replacements: [
       atStartOf(
-        'adapters/files/changed-file.js',
-        'async function whyChangedUnreadable(path, record, { devices, manifest })',
-        'return null;',
+        'adapters/files/listed/writer.js',
+        'async function withRecord(seen, question, record)',
+        "return 'new-key';",
       ),
     ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 3, steps: ['write order old', STEP_1, ...STEPS_2_AND_3] },

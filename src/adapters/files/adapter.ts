@@ -17,17 +17,14 @@ import { writeDataKeyOfFile } from './actions/write-data-key.ts';
 import { writeManifest } from './actions/write-manifest.ts';
 import { writePackage } from './actions/write-package.ts';
 import { writePlaintext } from './actions/write-plaintext.ts';
-import { whyMayBeNew } from './after-cut-over.ts';
-import { isRewrittenWithNewKey, readsOriginal, whyChangedNeeds } from './changed-file.ts';
 import { conversionNotes } from './conversion-notes.ts';
-import { whyListedOtherwise } from './listed/corrected-row.ts';
-import { formOf } from './listed/file-form.ts';
 import { changedOriginal } from './listed/later-migration.ts';
-import { isOriginalInPlace, readListedFile, readRecord, serialsToProve, stateOf } from './listed/reencrypted-file.ts';
-import { isResultKey, whyUnreadable } from './listed/result-proof.ts';
+import { ManifestIndex } from './listed/manifest-rows.ts';
+import { ListedFileOwner } from './listed/owner.ts';
+import { readRecord, serialsToProve } from './listed/reencrypted-file.ts';
+import { isResultKey, readsOriginal } from './listed/result-proof.ts';
 import { readManifest } from './manifest.ts';
-import { hasRow } from './manifest-index.ts';
-import { manifestFiles, sourceFiles } from './source-files.ts';
+import { sourceFiles } from './source-files.ts';
 import { verifyResult } from './verify-result.ts';
 
 export const files: FilesAdapter = {
@@ -49,23 +46,14 @@ export const files: FilesAdapter = {
   ],
   undoActions: [discardResult, restoreFile],
   sourceFiles,
-  manifestFiles,
   conversionNotes,
   readManifest,
-  hasRow,
-  formOf,
+  manifestRows: (path) => new ManifestIndex(path),
+  newOwner: (reads) => new ListedFileOwner(reads),
   readRecord,
-  readListedFile,
-  stateOf,
-  isOriginalInPlace,
   changedOriginal,
   isResultKey,
   serialsToProve,
-  whyUnreadable,
-  whyChangedNeeds,
-  isRewrittenWithNewKey,
-  whyMayBeNew,
   readsOriginal,
-  whyListedOtherwise,
   verifyResult,
 };

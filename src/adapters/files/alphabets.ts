@@ -23,22 +23,26 @@ export function peekDataKey(path: string): DataKeyFile | null {
 
 export class Alphabets {
   readonly #byKey = new Map<string | undefined, Set<Alphabet>>();
+  /** Maps the path of each file to its cell `key`. */
+  readonly #keys = new Map<string | undefined, string | undefined>();
   readonly #all = new Set<Alphabet>();
 
   constructor(manifest: string) {
     const names = new FileNames();
     for (const { values } of readManifest(manifest).rows) {
       if (values.path === undefined) continue;
-      const shown = values.encoding ?? shownBy(listedPath(manifest, values.path, names));
+      const path = listedPath(manifest, values.path, names);
+      this.#keys.set(path, values.key);
+      const shown = values.encoding ?? shownBy(path);
       if (shown !== 'base64' && shown !== 'base64url') continue;
       this.#all.add(shown);
       this.#byKey.set(values.key, (this.#byKey.get(values.key) ?? new Set<Alphabet>()).add(shown));
     }
   }
 
-  /** Returns the alphabets of the rows with this cell `key`. If these show none, returns those of all rows. */
-  of(key: string | undefined): readonly Alphabet[] {
-    return [...(this.#byKey.get(key) ?? this.#all)];
+  /** Returns the alphabets of the rows with the key of this file. If these show none, returns those of all rows. */
+  of(path: string | undefined): readonly Alphabet[] {
+    return [...(this.#byKey.get(this.#keys.get(path)) ?? this.#all)];
   }
 }
 

@@ -3,6 +3,7 @@
  * digest of each file before the file is written. So a run recognises its own files after a crash or a retry, and never
  * replaces a file that belongs to another run, key or person.
  */
+
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../../device/adapter.ts';
 import { type FileOwner, type FilesConnection, versionOf } from '../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../device/kit/action.ts';
@@ -10,6 +11,7 @@ import { pemBlock } from '../../encoding/pem.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { ClearKey } from '../../keys/clear-key.ts';
 import { readRegularFile, systemReason } from '../../storage/read-file.ts';
+import type { WriteOptions } from '../../storage/write-file.ts';
 import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
 import { exists, failure } from './key-file.ts';
 
@@ -47,7 +49,7 @@ function certificateBytes(certificates: readonly { readonly der: Uint8Array }[])
   });
 }
 
-export interface FileContent {
+export interface FileContent extends Pick<WriteOptions, 'finish'> {
   readonly path: string;
   readonly bytes: Uint8Array;
   /** True if the playbook allows to replace a file of somebody else. */
@@ -58,7 +60,10 @@ export interface FileContent {
  * Writes a file that only its owner can read. It gets its name when it is complete, so a crash never leaves half a file
  * under this name. An existing file stays as it is, unless `owner` has written it or `replace` is true.
  */
-export async function writeArtifact({ path, bytes, replace = false }: FileContent, owner?: FileOwner): Promise<void> {
+export async function writeArtifact(
+  { path, bytes, replace = false, finish }: FileContent,
+  owner?: FileOwner,
+): Promise<void> {
   // The temporary name is always the same for this run. So after a crash, the next attempt replaces the unfinished
   // file, and until then its name shows that it is unfinished. Another run uses another name, so it never publishes
   // half of this file.
@@ -68,7 +73,7 @@ export async function writeArtifact({ path, bytes, replace = false }: FileConten
     const existing = (await exists(path)) ? readRegularFile(path) : null;
     if (existing !== null && Buffer.compare(existing, bytes) === 0) return;
     const isOwn = existing !== null && owner?.hasWritten(path, existing) === true;
-    await writeWholeFile(path, bytes, { temporary, replace: replace || isOwn });
+    await writeWholeFile(path, bytes, { temporary, finish, replace: replace || isOwn });
   } catch (cause) {
     // The first error says what is wrong with the folder.
     await removeFile(temporary).catch(() => undefined);

@@ -1,8 +1,10 @@
 /** A CMS message names a recipient by its certificate. This file finds the names of the old key and of the new one. */
+
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { boundDevice } from '../../device/built-in/connection.ts';
+import type { FileReading } from '../../device/built-in/file-record.ts';
 import { byAge, certificatesIn } from '../../device/certificate-files.ts';
 import { certificatesOfKey } from '../../device/returned-certificates.ts';
 import { contentOf, derElement, TAG } from '../../encoding/der.ts';
@@ -10,6 +12,7 @@ import { orNull } from '../../errors/or-error.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import { readExtension } from '../../formats/certificates/extensions.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
+import { refOn } from '../../proof/material.ts';
 import { askOnce, type KekRun, kekName } from './keks.ts';
 
 /** RFC 5280 §4.2.1.2. */
@@ -62,7 +65,10 @@ const isValidToday = ({ validFrom, validTo }: X509Certificate): boolean =>
   Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
 
 /** If the new device stores no certificates, they are in the folder of the migration. The newest comes first. */
-const newCertificates = (run: KekRun, { oldKey, newKey }: Keys): Promise<readonly X509Certificate[]> =>
+const newCertificates = (
+  run: KekRun,
+  { oldKey, newKey }: { readonly oldKey: Pick<KeyRef, 'locator'>; readonly newKey: KeyRef },
+): Promise<readonly X509Certificate[]> =>
   askOnce(run, `new certificates ${kekName(newKey)}`, async () => {
     const stored = (await storedCertificates(run, newKey)).filter(isValidToday);
     if (stored.length > 0) return stored.sort(byAge);
@@ -83,4 +89,16 @@ export async function newRecipient(run: KekRun, keys: Keys, old: Uint8Array): Pr
   const chosen = ofIssuer.find(({ subject }) => subject === named?.subject) ?? ofIssuer[0] ?? candidates[0];
   const names = chosen === undefined ? [] : namesOf(chosen);
   return names.find(([tag]) => tag === old[0]) ?? names[0];
+}
+
+/** Returns null unless a waiting CMS message names a certificate that others have replaced since its rewrap. */
+export async function whyOtherRecipient(run: KekRun, { current }: FileReading): Promise<string | null> {
+  if (current.state !== 'ready') return null;
+  const { original, result } = current.record;
+  const holder = [...run.devices.values()].find(({ description }) => description.serial === result.key.serial);
+  if (holder === undefined || result.recipient === original.recipient) return null;
+  const keys = { oldKey: { locator: original.key }, newKey: refOn(holder, { ...result.key, fingerprint: null }) };
+  const names = (await newCertificates(run, keys)).flatMap(namesOf).map((name) => Buffer.from(name).toString('hex'));
+  if (names.length === 0 || names.includes(result.recipient ?? '')) return null;
+  return 'its CMS recipient is a certificate that the new key no longer has';
 }

@@ -26,7 +26,6 @@ import { recipientNames } from './cms-names.ts';
 import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';
 import { finishedMigration, versionUnder } from './listed/later-migration.ts';
 import { oldFilePath, readingFor, readRecord } from './listed/reencrypted-file.ts';
-import { rowsOf } from './manifest-index.ts';
 
 export const DATA_KEY_NAMES: readonly string[] = [...Object.keys(DATA_KEY_ALGORITHMS), 'aes-gcm'];
 
@@ -46,7 +45,7 @@ async function readDataKey(
   const row = isConverted && describes(args, committed.result) ? committed.original : args;
   const iv = Buffer.from(String(row.iv ?? ''), 'hex');
   // Nothing is left to read if the old file is deleted. The later steps find the result, or block the file.
-  if (isConverted && (await oldFilePath(path, reading)) === path)
+  if (isConverted && oldFilePath(reading) === path)
     return {
       kind: 'wrapped-key',
       mechanism: committed.original.algorithm,
@@ -102,7 +101,7 @@ export async function dataKeyFile(
   if (typeof file !== 'string' && encoding === undefined && fitsBothAlphabets(file) && args.manifest) {
     const manifest = String(args.manifest);
     const alphabets = await askOnce(run, `alphabets ${manifest}`, async () => new Alphabets(manifest));
-    const [alphabet, other] = alphabets.of(rowsOf(path, manifest)[0]?.values.key);
+    const [alphabet, other] = alphabets.of(path);
     file = other === undefined ? readDataKeyFile(beginning, size, names, alphabet) : TWO_ALPHABETS;
   }
   if (typeof file === 'string') throw invalid(path, file);

@@ -1,36 +1,37 @@
-/**
- * Decides what a conversion does with a file that has a record already. A file must not be decrypted with its old key
- * again after it was re-encrypted: with CBC, that could look like a success.
- */
+/** Says what a conversion does in each state of its file. */
+
 import type { Finding } from '../../device/adapter.ts';
-import type { FileServices, OpenDevices } from '../../device/built-in/connection.ts';
+import type { OpenDevices } from '../../device/built-in/connection.ts';
 import {
   earlierRecords,
+  FINISHED,
+  type FileReading,
   hasRecordedName,
   isFormerKey,
   type ReencryptionRecord,
   undoByHand,
 } from '../../device/built-in/file-record.ts';
+import type { Cells } from '../../device/built-in/file-states.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';
 import { readIfThere, refOn } from '../../proof/material.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
-import { type Row, whyOutdated } from './listed/corrected-row.ts';
+import { whyOtherRecipient } from './cms-names.ts';
+import type { KekRun } from './keks.ts';
 import { finishedMigration } from './listed/later-migration.ts';
+import { statesFor } from './listed/owner.ts';
 import {
   isFile,
-  isOriginalInPlace,
   originalPath,
-  readingFor,
   readRecord,
   recordInPlace,
   recordPartPath,
   recordPath,
   resultPath,
 } from './listed/reencrypted-file.ts';
-import { isOldKeySame, isResultKey, whyUnreadable } from './listed/result-proof.ts';
+import { isOldKeySame, isResultKey } from './listed/result-proof.ts';
 import { folderFindings } from './paths.ts';
 
 /** A row of a manifest, with the keys that its names stand for. Bytes are in hex, and missing values are empty. */
@@ -63,12 +64,10 @@ export function rowIn(args: Arguments, oldKey: KeyRef, newKey: KeyRef): BoundRow
   };
 }
 
-type Run = Pick<FileServices, 'devices' | 'readings'>;
-
 const duplicate = (reason: string): Finding => ({ level: 'duplicate', reason });
 
 /** Returns only notes if there is something to do. */
-export async function earlierFindings(path: string, row: BoundRow, run: Run): Promise<readonly Finding[]> {
+export async function earlierFindings(path: string, row: BoundRow, run: KekRun): Promise<readonly Finding[]> {
   if (nameProblem(recordPartPath(path)) !== null)
     return [block('its name is too long for the files that keyferry writes beside it; give it a shorter name')];
   const finding = await judgeEarlierResult(path, row, run);
@@ -83,41 +82,63 @@ export async function earlierFindings(path: string, row: BoundRow, run: Run): Pr
 }
 
 /** Returns null if no earlier result matters, and a note if the file is converted although it has one. */
-export async function judgeEarlierResult(path: string, row: BoundRow, run: Run): Promise<Finding | null> {
+export async function judgeEarlierResult(path: string, row: BoundRow, run: KekRun): Promise<Finding | null> {
   const { devices } = run;
-  const reading = await readingFor(run, path);
-  const { state, record } = reading.current;
+  const owner = statesFor(run);
+  const file = await owner.observe(path);
+  const { record, state: version } = file.current;
   if (record === null) return null;
-  const [oldKey, newKey] = [row.oldKey.locator, row.newKey.locator];
-  if (isFormerKey(record, oldKey)) {
-    if (state !== 'none') return duplicate('it has left this key, and a later migration has converted it');
-    return block(
-      `a later migration has converted it, and it has changed since; take it off this list, or move ${recordPath(path)} away if it is under this key again`,
-    );
+  const key = row.oldKey.locator;
+  if (!hasRecordedName(record.result, row.newKey.locator) && !isFormerKey(record, key)) {
+    if ((await finishedMigration(path, file, row.oldKey, devices)) !== null)
+      return judgeLaterMigration(row, record, version === 'committed');
+    if (version === 'ready' && (await isResultKey(path, record, key, devices)))
+      return block('its result under this key is not in its place yet; cut over the earlier migration first');
   }
-  const hasNewKey = hasRecordedName(record.result, newKey);
-  if (!hasNewKey && (await finishedMigration(path, reading, row.oldKey, devices)) !== null)
-    return judgeLaterMigration(row, record, state === 'committed');
-  if (state === 'none') return await judgeWithoutResult(path, row, record, devices);
-  if (!hasNewKey && state === 'ready' && (await isResultKey(path, record, oldKey, devices)))
-    return block('its result under this key is not in its place yet; cut over the earlier migration first');
-  const why = await whyUnreadable(path, devices, { sha256: row.sha256, current: { state, record } });
-  if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
-  const correction = await whyOutdated(path, asListed(row), { state, record }, devices);
-  if (correction !== null)
-    return await judgeUnusable(path, row, { record, why: correction, isCorrected: true }, devices);
-  if (hasNewKey)
-    return duplicate(
-      state === 'ready' ? 'it already has a result for this key' : 'it is already encrypted with the new key',
-    );
-  if (state === 'ready') return null;
-  return block(`a result under another new key has replaced it; ${rollBack(path)}`);
+
+  const state = await owner.stateOf(file, { devices, manifest: null, key, cells: cellsOf(row) });
+  switch (state.name) {
+    case 'unconverted':
+    case 'old-again':
+    case 'deleted':
+      if (!file.isOriginal || !hasIvOfOtherVersion(row, record)) return null;
+      return block(`the row has the IV of another version of the file; its present IV is ${record.original.iv}`);
+    case 'moved-on':
+      if (version !== 'none') return duplicate('it has left this key, and a later migration has converted it');
+      return block(
+        `a later migration has converted it, and it has changed since; take it off this list, or move ${recordPath(path)} away if it is under this key again`,
+      );
+    case 'rewritten':
+      return duplicate(FINISHED.rewritten);
+    case 'in-doubt':
+      return block(state.reason);
+    default:
+      return await judgeResult({ file, record, objection: state.objection }, row, run);
+  }
 }
 
-const asListed = ({ oldKey, algorithm, iv, aad, sha256, newAlgorithm = '', encoding = '' }: BoundRow): Row => ({
-  cells: { algorithm, iv, aad, sha256, encoding, 'new-algorithm': newAlgorithm },
-  oldKey: oldKey.locator,
-});
+interface Result {
+  readonly file: FileReading;
+  readonly record: ReencryptionRecord;
+  readonly objection: string | null;
+}
+
+/** The result waits, or is in place. */
+async function judgeResult({ file, record, objection }: Result, row: BoundRow, run: KekRun): Promise<Finding | null> {
+  const { path } = file;
+  const { devices } = run;
+  const isWaiting = file.current.state === 'ready';
+  const why = (await statesFor(run).whyUnreadable(file, devices, row.sha256)) ?? (await whyOtherRecipient(run, file));
+  if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
+  if (objection !== null) return await judgeUnusable(path, row, { record, why: objection, isCorrected: true }, devices);
+  if (hasRecordedName(record.result, row.newKey.locator))
+    return duplicate(isWaiting ? FINISHED.converted : FINISHED['in-place']);
+  return isWaiting ? null : block(`a result under another new key has replaced it; ${rollBack(path)}`);
+}
+
+function cellsOf({ algorithm, iv, aad, sha256, newAlgorithm = '', encoding = '' }: BoundRow): Cells {
+  return { algorithm, iv, aad, sha256, encoding, 'new-algorithm': newAlgorithm };
+}
 
 const rollBack = (path: string): string =>
   `roll back the run that put the result in place first; if that run is lost, ${undoByHand(path)}`;
@@ -133,19 +154,6 @@ function judgeLaterMigration(row: BoundRow, { original, result }: ReencryptionRe
     );
   }
   return note('it comes from an earlier migration, whose .original file and record are kept with a number');
-}
-
-/** The file has changed since its record was written, or its result is not complete. */
-async function judgeWithoutResult(
-  path: string,
-  row: BoundRow,
-  record: ReencryptionRecord,
-  devices: OpenDevices,
-): Promise<Finding | null> {
-  if (hasIvOfOtherVersion(row, record) && (await isOriginalInPlace(path, record)))
-    return block(`the row has the IV of another version of the file; its present IV is ${record.original.iv}`);
-  const doubt = await whyOutdated(path, asListed(row), { state: 'none', record }, devices);
-  return doubt === null ? null : block(doubt);
 }
 
 /** True for a row from the manifest of another time. Such a row is no correction. */

@@ -5,7 +5,7 @@ import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { type KeyRecord, type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
 
-export type KekRun = Pick<FilesConnection, 'devices' | 'keys' | 'certificateFolders' | 'readings'>;
+export type KekRun = Pick<FilesConnection, 'devices' | 'keys' | 'certificateFolders' | 'fileStates'>;
 
 const NO_USE: KekFacts = { opens: [], seals: [] };
 

@@ -65,16 +65,20 @@ const csvCell = (text: string, separator: string): string =>
 
 /** The plans, the ledger and the gate of one command read the same manifest. Larger ones would take much memory. */
 const MAX_KEPT_BYTES = 2 * 1024 * 1024;
-let last: { readonly path: string; readonly bytes: Buffer; readonly manifest: Manifest } | undefined;
+/** A migration has two manifests, and a new one for each. */
+const MAX_KEPT = 4;
+let parsed: readonly { readonly path: string; readonly bytes: Buffer; readonly manifest: Manifest }[] = [];
 
 /** Throws `file-unreadable`, or `manifest-invalid` if a mistake concerns the whole list. */
 export function readManifest(path: string): Manifest {
   const bytes = readNamedFile(path, 'The manifest', MAX_BYTES);
-  if (last?.path === path && last.bytes.equals(bytes)) return last.manifest;
+  const known = parsed.find((each) => each.path === path);
+  if (known?.bytes.equals(bytes)) return known.manifest;
   const manifest = parseManifest(bytes, path);
   // A comment or a title becomes a row as soon as a file has its name.
   const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n');
-  if (!dependsOnFiles && bytes.length <= MAX_KEPT_BYTES) last = { path, bytes, manifest };
+  if (!dependsOnFiles && bytes.length <= MAX_KEPT_BYTES)
+    parsed = [{ path, bytes, manifest }, ...parsed.filter((each) => each !== known)].slice(0, MAX_KEPT);
   return manifest;
 }
 

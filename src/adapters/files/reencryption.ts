@@ -138,7 +138,7 @@ export async function writeResult(
     const finished = await finishedMigration(path, reading, oldKey, devices);
     const earlier = finished ?? reading.latest?.earlier;
     const replaces = finished === null ? reading.inPlace : null;
-    const oldPath = finished === null ? await oldFilePath(path, reading) : path;
+    const oldPath = finished === null ? oldFilePath(reading) : path;
     const source = await openFile(oldPath, constants.O_RDONLY);
     const before = fstatSync(source.fd, { bigint: true });
     const { mtimeMs = 0n } = (await statIfThere(path)) ?? {};

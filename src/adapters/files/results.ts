@@ -16,11 +16,11 @@ import { withFileLock, withoutFileLock } from './file-lock.ts';
 import {
   isFile,
   partPath,
+  readListedFile,
   readRecord,
   recordInPlace,
   recordPath,
   resultPath,
-  stateOf,
 } from './listed/reencrypted-file.ts';
 import { changed, fileFailure } from './reencryption.ts';
 
@@ -72,7 +72,7 @@ export const resultFor = (
     const { path } = args;
     const finding = await judgeEarlierResult(path, rowIn(args, args['old-key'], args['new-key']), connection);
     if (finding === null || finding.level === 'note') return done(outputsOf(path, await create(), connection));
-    const { state, record } = await stateOf(path);
+    const { state, record } = (await readListedFile(path)).current;
     if (finding.level !== 'duplicate' || state !== 'ready') throw changed(path, finding.reason);
     return done(outputsOf(path, record, connection));
   });

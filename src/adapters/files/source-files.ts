@@ -1,5 +1,5 @@
 /** Finds the files that a playbook names with a pattern or a manifest. */
-import { realpathSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { ManifestRow, SourceFile } from '../../device/built-in/files-adapter.ts';
@@ -75,7 +75,7 @@ function listedFile(
   });
   try {
     if (cells.path === undefined) return { file: file(place, 0, '', problem ?? place), inode: null };
-    const path = realpathSync.native(names.find(listed));
+    const path = names.realPath(listed);
     const stats = statSync(path, { bigint: true });
     const why = problem ?? (stats.isFile() ? null : `${place}: ${cells.path} is not a file`);
     const modified = new Date(Number(stats.mtimeMs)).toISOString();

@@ -1,15 +1,18 @@
 /** Checks a re-encrypted file for `keyferry verify`. */
+
 import type { OpenDevices } from '../../device/built-in/connection.ts';
-import type { FileVerification, RowQuestion } from '../../device/built-in/files-adapter.ts';
+import type { FileReading } from '../../device/built-in/file-record.ts';
+import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
-import { isRewrittenWithNewKey } from './changed-file.ts';
-import { whyListedOtherwise } from './listed/corrected-row.ts';
-import { readRecord } from './listed/reencrypted-file.ts';
+import { ListedFileOwner } from './listed/owner.ts';
 import { proveResult } from './listed/result-proof.ts';
 
 /** The device is not open, or cannot show whether it has the right key. */
 const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);
+
+/** The files of one verification share their manifest. */
+const OWNERS = new WeakMap<OpenDevices, ListedFileOwner>();
 
 const NOT_COMPARED: FileVerification = { method: 'record', strength: 'none', result: 'not-compared' };
 
@@ -22,11 +25,14 @@ export async function verifyResult(
   path: string,
   manifest: string | null,
 ): Promise<FileVerification> {
+  const owner = OWNERS.get(devices) ?? new ListedFileOwner('each-time');
+  OWNERS.set(devices, owner);
   try {
-    const isRewrapped = await isIntactRewrite(path, { manifest, devices });
+    const file = await owner.observe(path);
+    const { name, objection } = await owner.stateOf(file, { manifest, devices });
+    const isRewrapped = name === 'rewritten' && isAuthenticated(file);
     const proof = isRewrapped ? null : await proveResult(path, devices, { isThorough: true });
-    const correction = await whyListedOtherwise(path, { manifest, devices });
-    if (correction !== null) throw new KeyferryError('data-invalid', correction, { scope: 'item' });
+    if (objection !== null) throw new KeyferryError('data-invalid', objection, { scope: 'item' });
     return proof === null ? NOT_COMPARED : { ...proof, result: 'same' };
   } catch (error) {
     if (error instanceof KeyferryError && UNTESTED.has(error.code)) return NOT_COMPARED;
@@ -34,16 +40,8 @@ export async function verifyResult(
   }
 }
 
-/**
- * True if the holder of the new key has written the file again, for example after a rotation. Its content cannot be
- * compared any more. Without an integrity check, damage would look the same.
- */
-async function isIntactRewrite(path: string, question: RowQuestion): Promise<boolean> {
-  const result = readRecord(path)?.result;
-  if (result === undefined) return false;
-  const isAuthenticated =
-    result.isOfService === true ||
-    result.algorithm === 'aes-gcm' ||
-    dataKeyAlgorithm(result.algorithm)?.isAuthenticated === true;
-  return isAuthenticated && (await isRewrittenWithNewKey(path, question));
+/** The content of a rewritten file cannot be compared. Without an integrity check, damage would look the same. */
+function isAuthenticated({ latest }: FileReading): boolean {
+  const { isOfService, algorithm = '' } = latest?.result ?? {};
+  return isOfService === true || algorithm === 'aes-gcm' || dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
 }

@@ -83,6 +83,14 @@ export type ReencryptionState =
 
 /** A listed file and the files beside it, as they were at one moment. */
 export interface FileReading {
+  readonly path: string;
+  readonly isThere: boolean;
+  /** True if the file has the content from which the recorded result was made. */
+  readonly isOriginal: boolean;
+  /** True if `NAME.reencrypted` exists, with any content. */
+  readonly hasResult: boolean;
+  /** True if `NAME.original` exists, with any content. */
+  readonly hasOriginal: boolean;
   /** The record beside the file. `current` can have the one that it replaces. */
   readonly latest: ReencryptionRecord | null;
   /** The record of the result that has taken the place of the file. */
@@ -117,3 +125,10 @@ export function isFormerKey(record: ReencryptionRecord, key: Locator): boolean {
 /** Says how people undo a cut-over whose run is lost. They keep the result, in case the old file is unreadable. */
 export const undoByHand = (path: string): string =>
   `move the file and its .reencrypted.json to another folder, delete its row in the manifest that ends in .new, and give ${path}.original its old name`;
+
+/** The states in which a conversion has nothing to do, with the reason that its plan shows. */
+export const FINISHED = {
+  converted: 'it already has a result for this key',
+  'in-place': 'it is already encrypted with the new key',
+  rewritten: 'it has been written since its cut-over, and the new key reads it',
+} as const;

@@ -2,9 +2,11 @@
  * Declares everything that the core asks about files. src/adapters/files answers it. The session loads that adapter
  * only if something names files, and passes it on in the playbook and in the ledger.
  */
+
 import type { Locator } from '../../keys/key-record.ts';
 import type { FileAction, OpenDevices } from './connection.ts';
-import type { FileReading, ReencryptionRecord, ReencryptionState } from './file-record.ts';
+import type { FileReading, ReencryptionRecord } from './file-record.ts';
+import type { FileStates, ManifestRows } from './file-states.ts';
 
 export interface FilesAdapter {
   /** The actions of the role `file`. Each names the files that it writes. */
@@ -13,35 +15,21 @@ export interface FilesAdapter {
   readonly undoActions: readonly FileAction[];
 
   sourceFiles(pattern: string): Promise<SourceFile[]>;
-  manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]>;
   /** Returns sentences about what a conversion of these files will change besides their key. Needs no device. */
   conversionNotes(manifest: string, files: readonly SourceFile[]): Promise<readonly string[]>;
   readManifest(path: string): { readonly rows: readonly ManifestRow[] };
-  hasRow(path: string, manifest: string): boolean;
-  /** Says how the file is encrypted, according to its own structure and to its row. Decrypts nothing. */
-  formOf(file: DescribedFile, key?: Locator): Promise<FileForm>;
+  manifestRows(path: string): ManifestRows;
 
+  newOwner(reads: 'once' | 'each-time'): FileStates;
   readRecord(path: string): ReencryptionRecord | null;
-  readListedFile(path: string): Promise<FileReading>;
-  stateOf(path: string): Promise<ReencryptionState>;
-  isOriginalInPlace(path: string, record: ReencryptionRecord): Promise<boolean>;
   /** Returns the path of an old version under this key that has been written since its cut-over, or null. */
-  changedOriginal(path: string, key: Locator): Promise<string | null>;
+  changedOriginal(file: FileReading, key: Locator): Promise<string | null>;
   /** True if this key has encrypted the result. The name of the key counts unless its material is seen to differ. */
   isResultKey(path: string, record: ReencryptionRecord, key: Locator, devices: OpenDevices): Promise<boolean>;
 
   /** Returns the serial numbers of the devices that the proofs below need for this file. */
   serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<readonly string[]>;
-  /** Returns null only if the new key, as it is on its device now, reads the result. */
-  whyUnreadable(path: string, devices: OpenDevices, justRead?: Pick<FileReading, 'current'>): Promise<string | null>;
-  /** For a file that does not match its record. Returns null only if it was deleted, or if the new key reads it. */
-  whyChangedNeeds(path: string, record: ReencryptionRecord, question: ChangedFile): Promise<string | null>;
-  isRewrittenWithNewKey(path: string, question: RowQuestion): Promise<boolean>;
-  /** Returns null unless the file was cut over, and a conversion by its row could damage it without an error. */
-  whyMayBeNew(path: string, question: CutOverQuestion): Promise<string | null>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
-  /** Returns null unless the manifest now says something else about the file than when its result was made. */
-  whyListedOtherwise(path: string, question: RowQuestion, justRead?: ReencryptionState): Promise<string | null>;
   verifyResult(devices: OpenDevices, path: string, manifest: string | null): Promise<FileVerification>;
 }
 
@@ -62,33 +50,6 @@ export interface FileForm {
   readonly mayBeDataKey: boolean;
   /** The length of the IV of AES-GCM. */
   readonly ivBytes?: number | undefined;
-}
-
-export interface RowQuestion {
-  readonly devices: OpenDevices;
-  readonly manifest: string | null;
-  /** The old key that is about to go. */
-  readonly key?: Locator;
-}
-
-export interface CutOverQuestion {
-  readonly devices: OpenDevices;
-  readonly manifest: string;
-  readonly row: ManifestRow['values'];
-  readonly reading: FileReading;
-  readonly isDataKey: boolean;
-  /** Set if a journal shows a cut-over from the key of the row. Earlier releases recorded no digest of the result. */
-  readonly cutOver: { readonly digest: string | undefined } | undefined;
-  /** True if a run has read these cells for the file, and has left it unconverted. */
-  wasListedAs(cells: ManifestRow['values']): boolean;
-  keysNamed(role: 'source' | 'target', name: string): Promise<readonly Locator[]>;
-}
-
-export interface ChangedFile {
-  readonly devices: OpenDevices;
-  readonly manifest: string | null;
-  /** Tells the operator how to finish an incomplete re-encryption. */
-  readonly advice: string;
 }
 
 export interface FileVerification {

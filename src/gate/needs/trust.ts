@@ -89,7 +89,8 @@ async function currentStatement(key: KeyAtRisk, statements: readonly Said[]): Pr
   if (statements.length === 0 || !context.mayUseKeys || question.expected !== undefined) return statements[0];
   const keys = await keysOf(key);
   let current: Said | undefined;
-  for (const statement of statements) if (await context.ledger.bindTrust(statement, keys)) current ??= statement;
+  for (const statement of statements)
+    if (await context.ledger.project.bindTrust(statement, keys)) current ??= statement;
   return current;
 }
 

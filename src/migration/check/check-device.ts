@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { carriesKeys, logsUse } from '../../device/abilities.ts';
 import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import { fullName, ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
@@ -47,6 +48,7 @@ export interface CheckOptions {
   readonly escrows?: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   readonly ledger: Ledger;
+  readonly fileStates?: FileStates | undefined;
   readonly openFolders?: OpenFolders;
   /** Without a list, the decisions of the last check still count. */
   readonly leave: LeaveList | null;
@@ -294,6 +296,7 @@ class Check {
         openFolders,
         escrows,
         readers,
+        fileStates: options.fileStates,
         salt,
         devices: new Map(devices.map((bound) => [bound.role, bound])),
         now: () => clock.now(),

@@ -82,7 +82,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
     if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
     requireOtherDevices(old, others);
-    const request = { old: [old], ledger, known: file.devices, open };
+    const fileStates = ledger.files.adapter?.newOwner('once');
+    const request = { old: [old], ledger, known: file.devices, open, fileStates };
     const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
     opened = all;
     const serials = sparesOf(old, ledger, escrows);
@@ -97,6 +98,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       spares,
       escrows,
       readers,
+      fileStates,
       ledger,
       leave,
       home: options.home,

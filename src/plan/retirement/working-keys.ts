@@ -39,7 +39,7 @@ export async function workingKeysIn(
 
 /** A new statement has answered these uses, but the data that they have produced may still exist. */
 async function loggedUses(source: BoundDevice, keys: readonly KeyRecord[], ledger: Ledger): Promise<readonly string[]> {
-  const record = await ledger.readUsage(source.device);
+  const record = await ledger.project.readUsage(source.device);
   const uses = record === null ? [] : usesSinceStep2(record, ledger.loggedStatementsOf(source.description.serial));
   const sentences: string[] = [];
   for (const key of uses.length === 0 ? [] : keys) {
@@ -60,7 +60,7 @@ export async function logNotes(
   keys: readonly Pick<KeyRecord, 'locator' | 'kcv'>[],
   ledger: Ledger,
 ): Promise<readonly string[]> {
-  const record = await ledger.readUsage(device);
+  const record = await ledger.project.readUsage(device);
   if (record === null) return [];
   const positions = keys.map((key) => ledger.find(key)?.unused?.logPosition ?? 0);
   return doubtsAbout(settings.name, record, Math.min(record.position, ...positions));

@@ -1,20 +1,25 @@
 /**
- * Decides about listed files by their records, before any step is previewed. The steps cannot do this, because a
- * commit knows only the path of its file, and neither the row nor the migration.
+ * Decides about listed files by their states, before any step is previewed. So a finished file costs no preview. The
+ * steps cannot do this, because they know neither the manifest nor the migration.
  */
+
 import { AWAITS_RECIPIENT, requireFiles } from '../../device/built-in/built-ins.ts';
 import {
   earlierRecords,
+  FINISHED,
   type FileReading,
+  hasRecordedName,
   isNameOf,
   type ReencryptionRecord,
 } from '../../device/built-in/file-record.ts';
+import type { FileHistory, FileStates } from '../../device/built-in/file-states.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { migrationOf } from '../../plan-model/model.ts';
 import { refOn } from '../../proof/material.ts';
 import type { Candidate } from '../decide-items.ts';
+import { templateReferences } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 
 /** An empty verdict leaves the file to the steps. */
@@ -22,11 +27,8 @@ export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'done'>;
 
 export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   try {
-    for (const judge of [judgeFile, judgeAfterCutOver, judgeConversion]) {
-      const verdict = await judge(file, manifest, context);
-      if (Object.keys(verdict).length > 0) return verdict;
-    }
-    return {};
+    const verdict = await judgeFile(file, manifest, context);
+    return Object.keys(verdict).length > 0 ? verdict : await judgeConversion(file, manifest, context);
   } catch (error) {
     // The error of a device concerns the whole plan.
     if (!(error instanceof KeyferryError) || (error.device !== undefined && error.scope !== 'item')) throw error;
@@ -34,41 +36,94 @@ export async function judgeByRecord(file: SourceFile, manifest: string, context:
   }
 }
 
-async function judgeFile(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
-  const facts = context.playbook.each.map(({ spec }) => spec.establishes);
-  const [isConverting, isCommitting] = [facts.includes('result'), facts.includes('result-in-place')];
-  if (!(isConverting || isCommitting) || file.row === undefined || file.problem !== undefined) return {};
-  const adapter = requireFiles(context.playbook.files);
-  const { latest: record, current } = await readingOf(file, context);
-  if (record === null || (isConverting && !isOnTarget(record, context))) return {};
-  const ofDevice = isConverting ? null : judgeDevice(file, record, context);
-  if (ofDevice !== null) return ofDevice;
-  const question = { manifest, devices: context.devices };
-  const isRewritten = current.state === 'none' && (await adapter.isRewrittenWithNewKey(file.path, question));
-  if (isConverting && !isRewritten) return {};
-  const correction = await adapter.whyListedOtherwise(file.path, question, current);
-  if (correction !== null) return { problem: `${file.place}: ${correction}` };
-  return isRewritten ? { done: 'it has been written since its cut-over, and the new key reads it' } : {};
+async function judgeFile(listed: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
+  const isConverting = isConversion(context);
+  const isCommitting = context.playbook.each.some(({ spec }) => spec.establishes === 'result-in-place');
+  if (!(isConverting || isCommitting) || listed.row === undefined || listed.problem !== undefined) return {};
+  const file = await ownerIn(context).observe(listed.path);
+  return await (isConverting ? beforeConversion : beforeCutOver)({ listed, file, manifest }, context);
 }
 
-async function judgeAfterCutOver(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
-  const { path, row, place, problem } = file;
-  if (!isConversion(context) || row === undefined || problem !== undefined) return {};
-  const { devices, gate, playbook } = context;
-  const old = { serial: devices.get('source')?.description.serial ?? '', name: row.values.key ?? '' };
-  const reading = await readingOf(file, context);
-  if (reading.latest !== null && isOfOtherMigration(reading.latest, old)) return {};
-  const objection = await requireFiles(playbook.files).whyMayBeNew(path, {
-    devices,
-    manifest,
-    reading,
-    row: row.values,
-    isDataKey: !playbook.each.some(({ spec }) => spec.name === 'reencrypt'),
-    cutOver: gate?.ledger.files.cutOverFrom(path, old),
-    wasListedAs: (cells) => gate?.ledger.files.wasListedAs(path, cells) === true,
-    keysNamed: async (role, name) => (gate !== undefined && devices.has(role) ? await gate.keysNamed(role, name) : []),
-  });
-  return objection === null ? {} : { problem: `${place}: ${objection}` };
+interface Subject {
+  readonly listed: SourceFile;
+  readonly file: FileReading;
+  readonly manifest: string;
+}
+
+async function beforeCutOver({ listed, file, manifest }: Subject, context: PreviewContext): Promise<FileVerdict> {
+  if (file.latest === null) return {};
+  const ofDevice = judgeDevice(listed, file.latest, context);
+  if (ofDevice !== null) return ofDevice;
+  const state = await ownerIn(context).stateOf(file, { manifest, devices: context.devices });
+  if ('reason' in state) return { problem: `${listed.place}: ${state.reason}` };
+  return state.name === 'rewritten' ? { done: FINISHED.rewritten } : {};
+}
+
+async function beforeConversion(subject: Subject, context: PreviewContext): Promise<FileVerdict> {
+  const { listed, file, manifest } = subject;
+  const { devices } = context;
+  const { latest: record, current } = file;
+  const old = { serial: devices.get('source')?.description.serial ?? '', name: listed.row?.values.key ?? '' };
+  if (record !== null && !isOnTarget(record, context) && isOfOtherMigration(record, old)) return {};
+  if (current.state !== 'none') return await ifFinished(subject, current.record, context);
+  // The steps name a file that is in the way.
+  if (record === null && (file.hasOriginal || file.hasResult)) return {};
+  const state = await ownerIn(context).stateOf(file, { manifest, devices, history: historyIn(context, old.serial) });
+  if (state.name === 'in-doubt') return { problem: `${listed.place}: ${state.reason}` };
+  return state.name === 'rewritten' ? { done: FINISHED.rewritten } : {};
+}
+
+/** Leaves the file to the steps unless both keys of its row are those of its record, and the result is proven. */
+async function ifFinished(subject: Subject, record: ReencryptionRecord, context: PreviewContext): Promise<FileVerdict> {
+  const { listed, file, manifest } = subject;
+  const { devices, migration } = context;
+  const mayNeedRecipient = record.result.recipient !== undefined && file.current.state === 'ready';
+  if (migration === undefined || mayNeedRecipient) return {};
+  const { values = {}, newKey: renamed } = listed.row ?? {};
+  const [key, newKey] = await keysOfRow(values.key ?? '', values.new_key ?? renamed, context);
+  if (key === undefined || newKey === undefined) return {};
+  if (!hasRecordedName(record.original, key) || !hasRecordedName(record.result, newKey)) return {};
+
+  const owner = ownerIn(context);
+  const { name } = await owner.stateOf(file, { manifest, devices, key });
+  if (name !== 'converted' && name !== 'in-place') return {};
+  return (await owner.whyUnreadable(file, devices, values.sha256)) === null ? { done: FINISHED[name] } : {};
+}
+
+const KEYS_OF_ROWS = new WeakMap<PreviewContext, Map<string, Promise<readonly Locator[]>>>();
+
+/** Returns the old and the new key, or no key unless the steps will find exactly these two. */
+function keysOfRow(name: string, newName: string | undefined, context: PreviewContext): Promise<readonly Locator[]> {
+  const find = async (): Promise<readonly Locator[]> => {
+    if (!takesKeysFromRow(context)) return [];
+    const found = [await keysOn('source', name, context), await keysOn('target', newName ?? name, context)];
+    return found.every(({ length }) => length === 1) ? found.flat() : [];
+  };
+  const known = KEYS_OF_ROWS.get(context) ?? new Map<string, Promise<readonly Locator[]>>();
+  const names = JSON.stringify([name, newName]);
+  const keys = known.get(names) ?? find();
+  KEYS_OF_ROWS.set(context, known.set(names, keys));
+  return keys;
+}
+
+/** A playbook of the operator may choose other keys than the row names. */
+function takesKeysFromRow({ playbook }: PreviewContext): boolean {
+  const names = playbook.each.flatMap((step) => (step.action === 'find-key' && step.with.name) || []);
+  const sources = names.map((name) => templateReferences(name).map(({ kind }) => kind));
+  return sources.length === 2 && sources.every((kinds) => kinds.length > 0 && kinds.every((kind) => kind === 'item'));
+}
+
+const keysOn = async (role: string, name: string, { gate, devices }: PreviewContext): Promise<readonly Locator[]> =>
+  gate !== undefined && devices.has(role) ? await gate.keysNamed(role, name) : [];
+
+function historyIn(context: PreviewContext, serial: string): FileHistory | undefined {
+  const { gate, playbook } = context;
+  if (gate === undefined) return undefined;
+  return {
+    isDataKey: !playbook.each.some(({ spec }) => spec.readsContent === true),
+    keysNamed: (side, name) => keysOn(side === 'old' ? 'source' : 'target', name, context),
+    ...gate.ledger.files.historyOf(serial),
+  };
 }
 
 /** The steps decide about a file that an earlier or later migration has converted. */
@@ -77,10 +132,8 @@ function isOfOtherMigration({ original, result }: ReencryptionRecord, old: Recor
   return original.key.serial !== old.serial || (result.key.serial === old.serial && isNameOf(old.name, result));
 }
 
-function readingOf({ path }: SourceFile, { playbook, readings }: PreviewContext): Promise<FileReading> {
-  const adapter = requireFiles(playbook.files);
-  return readings?.of(path, adapter) ?? adapter.readListedFile(path);
-}
+const ownerIn = ({ fileStates, playbook }: PreviewContext): FileStates =>
+  fileStates ?? requireFiles(playbook.files).newOwner('each-time');
 
 const isConversion = ({ playbook }: PreviewContext): boolean =>
   playbook.each.some(({ spec }) => spec.establishes === 'result');
@@ -106,9 +159,9 @@ async function judgeConversion(file: SourceFile, manifest: string, context: Prev
     };
 
   if (context.migration === undefined) return {};
-  const { state, record } = (await readingOf(file, context)).current;
+  const { state, record } = (await ownerIn(context).observe(path)).current;
   if (state !== 'none' && isOnTarget(record, context)) return {};
-  if (!(await requireFiles(context.playbook.files).formOf({ path, manifest, algorithm })).isCms) return {};
+  if (!(await ownerIn(context).formOf({ path, manifest, algorithm })).isCms) return {};
   const known = AWAITED.get(context) ?? new Map<string, Promise<Locator | undefined>>();
   AWAITED.set(context, known);
   if (!known.has(key)) known.set(key, uncertifiedSuccessor(key, context));

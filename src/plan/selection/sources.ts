@@ -5,8 +5,8 @@
 
 import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../../device/adapter.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
-import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { whileReadingAhead } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactRecord } from '../../keys/compact-record.ts';
@@ -193,17 +193,16 @@ export function itemScope({
 export async function itemFiles(
   { adapter, files, isManifest }: OverFiles,
   scope: Scope,
-  { onProgress, readings }: FileListing = {},
+  { onProgress, fileStates }: FileListing = {},
 ): Promise<{ readonly source: string; readonly files: readonly SourceFile[] }> {
   const source = String(templateValue(files, scope));
   // Inputs of the type `string` reach this point as they were typed.
   const path = source.startsWith('~/') ? expandPath(source, '.') : source;
   if (!isManifest) return { source, files: await adapter.sourceFiles(path) };
-  const list = (): Promise<SourceFile[]> => adapter.manifestFiles(path, onProgress);
-  return { source, files: await (readings?.filesIn(path, list) ?? list()) };
+  return { source, files: await (fileStates ?? adapter.newOwner('each-time')).filesIn(path, onProgress) };
 }
 
 interface FileListing {
   readonly onProgress?: (count: number) => void;
-  readonly readings?: SharedReadings | undefined;
+  readonly fileStates?: FileStates | undefined;
 }

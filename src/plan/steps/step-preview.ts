@@ -2,7 +2,7 @@
 
 import { type BoundDevice, type Device, type Finding, isNotYet } from '../../device/adapter.ts';
 import { FILES, withBuiltIns } from '../../device/built-in/built-ins.ts';
-import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
@@ -52,7 +52,7 @@ export interface PreviewContext {
   /** Gets the answers of the gate about each key that the plan destroys. */
   readonly grounds?: GroundsCounter;
   /** Absent if each step reads its file again. */
-  readonly readings?: SharedReadings | undefined;
+  readonly fileStates?: FileStates | undefined;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** The answers of devices for steps that only read. */
@@ -87,11 +87,12 @@ export function previewContext(options: PreviewOptions): PreviewContext {
         openFolders: options.openFolders,
         escrows: options.escrows,
         readers: options.readers,
+        fileStates: options.fileStates,
         now: () => now,
       }),
     targets: withBuiltIns(playbook.files, {
       devices,
-      readings: options.readings,
+      fileStates: options.fileStates,
       isWriting: writer < lastReader,
       certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now }),

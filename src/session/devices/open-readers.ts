@@ -2,6 +2,7 @@
  * Opens the devices under whose keys a later migration has put the files of an old device. The gate tries these files
  * there, and looks for no copies on them.
  */
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import { isPretence } from '../../gate/find-substitute.ts';
 import type { Caller } from '../caller.ts';
 import { loadFileJob } from '../project/file-job.ts';
@@ -13,13 +14,14 @@ import { withDevicesBySerial } from './result-devices.ts';
 export async function withReaders<Opened extends OpenedDevices>(
   caller: Caller,
   opened: Opened,
-  { old, ledger, known, open }: EscrowRequest,
+  { old, ledger, known, open, fileStates }: EscrowRequest & { readonly fileStates?: FileStates | undefined },
 ): Promise<Opened & { readonly readers: OpenedDevices['devices'] }> {
   if (old.length === 0 || !ledger.namesFiles) return { ...opened, readers: new Map() };
-  const { laterSerials } = await loadFileJob();
+  const { laterSerials, files } = await loadFileJob();
   const serials = laterSerials(
     ledger,
     old.map(({ description }) => description.serial),
+    fileStates ?? files.newOwner('each-time'),
   );
   const { devices, close } = await withDevicesBySerial(caller, opened, { serials, known, open });
   const readers = [...devices].filter(([, device]) => !old.some((each) => isPretence(each, device)));

@@ -4,7 +4,7 @@
  */
 
 import type { DeviceSettings } from '../../device/adapter.ts';
-import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError, orNull } from '../../errors/or-error.ts';
 import { itemFiles } from '../../plan/selection/sources.ts';
@@ -20,7 +20,7 @@ interface ResultDevices {
   readonly open: OpenDevice;
   /** True if the old files may come back, so that their keys must be seen. */
   readonly isRollback: boolean;
-  readonly readings?: SharedReadings | undefined;
+  readonly fileStates?: FileStates | undefined;
 }
 
 /** The names that most playbooks use come first, so that usually no other device is opened. */
@@ -77,15 +77,16 @@ async function serialsOfResults({
   playbook: { each, over },
   inputs,
   isRollback,
-  readings,
+  fileStates,
 }: Omit<ResultDevices, 'known' | 'open'>): Promise<ReadonlySet<string>> {
   const serials = new Set<string>();
   const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
+  const owner = fileStates ?? over.adapter.newOwner('each-time');
   // The planner reports a manifest or a record that cannot be read.
-  const listed = await itemFiles(over, { inputs, steps: {} }, { readings }).catch(operatorError);
+  const listed = await itemFiles(over, { inputs, steps: {} }, { fileStates }).catch(operatorError);
   for (const { path } of listed instanceof KeyferryError ? [] : listed.files) {
-    const record = orNull(() => over.adapter.readRecord(path));
+    const record = orNull(() => owner.recordOf(path));
     if (record === null) continue;
     for (const serial of await over.adapter.serialsToProve(path, record, isRollback)) serials.add(serial);
   }

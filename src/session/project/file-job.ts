@@ -6,8 +6,7 @@ import { callsIn } from '../../playbook/actions.ts';
 import { fieldOf, type SourceNode } from '../../playbook/source-tree.ts';
 import { loadFiles } from './registry.ts';
 
-type FileJob = { readonly files: FilesAdapter } & typeof import('../../ledger/manifest-rows.ts') &
-  typeof import('../../ledger/moved-manifest.ts') &
+type FileJob = { readonly files: FilesAdapter } & typeof import('../../ledger/moved-manifest.ts') &
   Pick<typeof import('../../gate/files-by-record.ts'), 'laterSerials'>;
 
 /**
@@ -15,15 +14,14 @@ type FileJob = { readonly files: FilesAdapter } & typeof import('../../ledger/ma
  * here: the ledger would take that for one unreadable run, and go on without the files that the run lists.
  */
 export async function loadFileJob(): Promise<FileJob> {
-  const [{ files }, rows, moved, { laterSerials }] = await Promise.all([
+  const [{ files }, moved, { laterSerials }] = await Promise.all([
     loadFiles(),
-    import('../../ledger/manifest-rows.ts'),
     import('../../ledger/moved-manifest.ts'),
     import('../../gate/files-by-record.ts'),
     // The gate imports this module during a run, when the package may have been replaced.
     import('../../gate/listed-data.ts'),
   ]);
-  return { files, ...rows, ...moved, laterSerials };
+  return { files, ...moved, laterSerials };
 }
 
 /** Loads the adapter unless the playbook is known to have neither `items` nor an action on files. */

@@ -1,18 +1,18 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
-import { logsUse } from '../../device/abilities.ts';
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError } from '../../errors/or-error.ts';
-import { firstReadings, keysSince } from '../../ledger/first-reading.ts';
-import { Ledger, manifestsIn } from '../../ledger/ledger.ts';
+import { firstReadings } from '../../ledger/first-reading.ts';
+import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
-import type { TrustRecord } from '../../ledger/trust-record.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import { loadFileJob } from './file-job.ts';
 import { runsIn } from './find-run.ts';
-import { type GivenMigration, readMigrations } from './read-migration.ts';
+import { openProject } from './open-project.ts';
+import type { GivenMigration } from './read-migration.ts';
 import { withRecord } from './read-run.ts';
 
 /** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
@@ -36,16 +36,9 @@ export async function knownRuns(
   use?: (record: RunRecord) => Promise<void>,
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
-  const ledger = await withMigrations(home, given);
-  ledger.keysSince = (reading, keys) => keysSince(home, reading, keys);
-  ledger.readUsage = async (device, reported) =>
-    logsUse(device) ? await (await import('../../ledger/usage-record.ts')).recordUsage(home, device, reported) : null;
+  given.history?.release();
+  const ledger = new Ledger(await openProject(home, given));
   ledger.firstReadings = await firstReadings(home);
-  let trust: Promise<TrustRecord> | undefined;
-  ledger.bindTrust = async (statement, keys) => {
-    trust ??= import('../../ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));
-    return await (await trust).bind(statement, keys);
-  };
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {
@@ -85,26 +78,7 @@ async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
   return only;
 }
 
-async function withMigrations(home: string, given: GivenMigration): Promise<Ledger> {
-  const ledger = new Ledger();
-  let found = await readMigrations(home, given);
-  let reading: Promise<void> | undefined;
-  const readAgain = async (): Promise<void> => {
-    found = await readMigrations(home, given).finally(() => {
-      reading = undefined;
-    });
-    ledger.migrations = found.migrations;
-  };
-  ledger.migrations = found.migrations;
-  ledger.refresh = async () => {
-    while (found.hasChanged()) {
-      reading ??= readAgain();
-      await reading;
-    }
-    for (const manifest of ledger.migrations.flatMap(manifestsIn)) manifest.forgetPaths();
-  };
-  return ledger;
+export function ledgerIn(home: string, given: GivenMigration = {}): Promise<Ledger> {
+  const read = async (): Promise<Ledger> => (await knownRuns(home, undefined, given)).ledger;
+  return given.history?.ledgerIn(home, read) ?? read();
 }
-
-export const ledgerIn = async (home: string, given: GivenMigration = {}): Promise<Ledger> =>
-  (await knownRuns(home, undefined, given)).ledger;

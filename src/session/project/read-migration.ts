@@ -17,6 +17,7 @@ import { asStatement, consentIn } from '../../ledger/run-facts.ts';
 import { trustFinder } from '../../ledger/trust-statements.ts';
 import { rowFinder } from '../../plan/selection/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
+import { STAGES } from '../../playbook/stages.ts';
 import { openHome } from '../../storage/home.ts';
 import { readNamedFile, readRegularFile } from '../../storage/read-file.ts';
 import { decodeText, readSource } from '../../storage/text.ts';
@@ -30,7 +31,7 @@ const FOLDER = 'migrations';
 export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
-export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder'>;
+export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder' | 'history'>;
 
 interface MigrationRecord {
   readonly format: typeof FORMAT;
@@ -193,8 +194,7 @@ function digestOf({ file, keys, leave, data, deks }: Migration): string {
 }
 
 async function rowsOf(manifest: string): Promise<CurrentMigration['manifest']> {
-  const { ManifestRows, files } = await loadFileJob();
-  return new ManifestRows(manifest, files);
+  return (await loadFileJob()).files.manifestRows(manifest);
 }
 
 function versionOf(path: string): string {
@@ -222,6 +222,11 @@ function unreadable(
   return { name: record?.migration ?? null, file, from: record?.from ?? null, problem };
 }
 
+function hasOwnCutOver({ playbooks, file }: Migration): boolean {
+  const copies = ['yaml', 'yml'].map((ending) => join(dirname(file), `${STAGES['cut-over'].playbook}.${ending}`));
+  return playbooks?.['cut-over'] !== undefined || copies.some(existsSync);
+}
+
 async function choicesOf(
   migration: Migration,
   given: GivenMigration,
@@ -247,6 +252,7 @@ async function choicesOf(
     leave,
     requests,
     certificates,
+    hasOwnCutOver: hasOwnCutOver(migration),
     escrow,
     to,
     inputs,

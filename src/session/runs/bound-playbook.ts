@@ -1,8 +1,8 @@
 /** Prepares a playbook for plan, run, resume and verify: resolves its inputs and opens its devices. */
 
 import { type AdapterSpec, type BoundDevice, type DeviceSettings, isKind } from '../../device/adapter.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
-import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../journal/device-claims.ts';
@@ -92,7 +92,7 @@ export interface BindOptions {
   /** Set if the command has read the ledger already. */
   readonly ledger?: Ledger | undefined;
   /** Set if earlier plans of the command have read the listed files. Never set for a run. */
-  readonly readings?: SharedReadings | undefined;
+  readonly fileStates?: FileStates | undefined;
 }
 
 /** Parses the copy of the playbook that the plan contains. */
@@ -199,7 +199,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     known: file.devices,
     open,
     isRollback: bind.isAlone === true,
-    readings: bind.readings,
+    fileStates: bind.fileStates,
   });
   // A rollback switches uses on again, which needs no escrow copy.
   const losing = bind.isAlone === true ? [] : losingRoles(playbook).flatMap((role) => proving.devices.get(role) ?? []);

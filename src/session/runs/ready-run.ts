@@ -3,7 +3,7 @@
  * Changes nothing.
  */
 
-import type { SharedReadings } from '../../device/built-in/shared-readings.ts';
+import type { FileStates } from '../../device/built-in/file-states.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ClaimMark } from '../../journal/device-claims.ts';
@@ -87,7 +87,7 @@ export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
   options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'input'>,
-  readings?: SharedReadings,
+  fileStates?: FileStates,
 ): Promise<Plan> {
   const { pin } = options;
   if (pin !== undefined) requirePlannedDevices(pin.head, bound);
@@ -115,7 +115,7 @@ export async function planFor(
       readers: bound.readers,
       lookAround: bound.lookAround,
       trials: caller.trials,
-      readings,
+      fileStates,
       fingerprint: options.fingerprint,
       version: packageVersion(),
       onProgress: display.show,

@@ -50,7 +50,7 @@ export async function passGate(
   args: ActionCall['args'],
 ): Promise<Passage | Withdrawal> {
   if (context.scope === 'canary' || !isGated(step, run.playbook)) return {};
-  await run.gate.ledger.refresh();
+  await run.gate.ledger.project.refresh();
   const { planned } = context;
   const mayOverride = run.plan.override !== undefined && (planned === null || planned.gate === 'overridden');
   const refuse = (label: string, reason: string): Passage => {
@@ -146,7 +146,7 @@ const hasOtherUnused = (planned: PlanItem | null, { answers }: Verdict): boolean
   planned?.unused !== statementBehind(answers.applications);
 
 async function statedAbout(run: GatedRun, step: Step, { locator }: KeyRecord): Promise<Passage['stated']> {
-  const usage = await run.gate.ledger.readUsage(boundDevice(run.devices, step.target).device);
+  const usage = await run.gate.ledger.project.readUsage(boundDevice(run.devices, step.target).device);
   const isFromFile = migrationOf(run.plan) !== undefined && run.plan.typedInputs?.includes('unused') !== true;
   return {
     fingerprint: locator.fingerprint,

@@ -1,14 +1,25 @@
-/** With a moved key, CBC and no digest, a second conversion would destroy the first block without an error. */
+/** Life goes on after a cut-over: applications rewrite files, and people tidy up or repeat commands. */
+
 import { createCipheriv, createDecipheriv, hash, randomBytes } from 'node:crypto';
-import { renameSync, rmSync } from 'node:fs';
+import { chmodSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { HEADING, OLD_KEY, readFile, STATED, screenOf } from '../../support/files/listed-data.ts';
+import { startCli } from '../../support/cli/built-cli.ts';
+import {
+  HEADING,
+  MANIFEST,
+  OLD_KEY,
+  readFile,
+  STATED,
+  screenOf,
+  withListedFiles,
+} from '../../support/files/listed-data.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 import { filesUnder } from '../../support/playbooks/playbook-fixture.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 
+/** With a moved key, CBC and no digest, a second conversion would destroy the first block without an error. */
 async function cutOver() {
   const fixture = new MigrationFixture();
   await fixture.fill('archive-', 1);
@@ -40,7 +51,7 @@ test('a rewritten file waits for its digest', async () => {
   const { write, read, remove, migrate } = await cutOver();
   const { content, declare } = write('files.csv.new');
   remove('a.original');
-  expect(await migrate()).toMatch(/^exit 3: .*nothing proves with which key and IV/);
+  expect(await migrate()).toMatch(/^exit 3: .*nothing proves that the new key reads it/);
   declare();
   expect(await migrate()).toMatch(/^exit 0: .*can go/);
   expect(read()).toEqual(content);
@@ -67,4 +78,52 @@ test('an original that was put back by hand is converted again', async () => {
   fixture.write('files.csv.new', HEADING);
   expect(await migrate()).toMatch(/^exit 0: .*can go/);
   expect(read()).toEqual(content);
+});
+
+test('the screens ask for a new manifest that is behind, and it keeps its mode', async () => {
+  const { fixture, content, read } = await cutOver();
+  const path = join(fixture.dir, 'files.csv.new');
+  fixture.write('files.csv.new', readFile(fixture, 'files.csv'));
+  chmodSync(path, 0o660);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*does not have its new key and IV/);
+  expect((await fixture.migrate(4)).next).toBe('keyferry migrate --cut-over');
+  await fixture.migrate(0, '--cut-over');
+  expect([read(), statSync(path).mode & 0o777]).toEqual([content, 0o660]);
+  expect((await fixture.migrate(0, '--cut-over')).runs).toEqual([]);
+});
+
+test('a cut-over from another state directory counts', async () => {
+  const fixture = await withListedFiles();
+  await fixture.migrate(4, '--allow-plaintext');
+  await fixture.json(0, 'run', 'commit-data', '-i', `manifest=${MANIFEST}`, '--home', 'other', '--yes');
+  expect((await fixture.migrate(0, '--cut-over')).next).toBe('keyferry retire --step 1');
+});
+
+test('one migrate finishes a killed conversion whose files have got new times', async () => {
+  const fixture = await withListedFiles();
+  await fixture.migrate(4);
+  const signals = [{ signal: 'SIGKILL', kind: 'intent', nth: 1 }] as const;
+  expect((await startCli(['migrate', '--yes', ...ALL], { cwd: fixture.dir, signals }).result).signal).toBe('SIGKILL');
+  for (const name of ['a.bin', 'b.bin']) utimesSync(join(fixture.dir, 'data', name), 1, 1);
+  expect(await screenOf(fixture, 'migrate', '--yes', ...ALL)).toMatch(/^exit 0: .*2 replaced files.*can go/);
+});
+
+test('a rewritten DEK that no device can try leaves the list', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 1, { isExportable: false });
+  const write = (side: 'old' | 'new', manifest: string) => {
+    const iv = randomBytes(12);
+    const cipher = createCipheriv('aes-256-gcm', filesUnder(fixture).keys.get(OLD_KEY)?.[side] ?? '', iv);
+    fixture.write('a', Buffer.concat([cipher.update(randomBytes(32)), cipher.final(), cipher.getAuthTag()]));
+    fixture.write(manifest, `${HEADING}a,${OLD_KEY},aes-gcm,${iv.toString('hex')}\n`);
+  };
+  write('old', 'deks.csv');
+  fixture.describe(`deks: deks.csv\n${STATED}`);
+  await fixture.migrate(0, ...ALL);
+  write('new', 'deks.csv.new');
+  const rows = readFile(fixture, 'deks.csv.new');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*no open device can try that.*take it off the list/);
+  fixture.write('deks.csv', HEADING);
+  await fixture.migrate(0, ...ALL);
+  expect(readFile(fixture, 'deks.csv.new')).toEqual(rows);
 });

@@ -68,6 +68,11 @@ test.each([
   for (const options of [['--cut-over'], []])
     expect(await screenOf(fixture, 'migrate', '--yes', ...options)).toMatch(/^exit 4.*CMS messages wait for them/);
   expect(existsSync(join(fixture.dir, 'serial.reencrypted'))).toBe(false);
+  if (chosen !== '') {
+    // The authority withdraws the certificate that the rewrapped messages name.
+    openssl(`${issue} -in requests/${KEY}.csr -out certificates/new.pem`);
+    await fixture.migrate(4);
+  }
   openssl(`${issue} -in requests/${KEY}.csr -out certificates/new.pem`);
   await fixture.migrate(0, '--cut-over');
   writeKeyOf(fixture, 'target');

@@ -1,10 +1,13 @@
 /** Plans share their readings of manifests and files. Whatever changes a file or clears a key must read them again. */
+
 import { rmSync, statSync, symlinkSync, utimesSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readManifest } from '../../../src/adapters/files/manifest.ts';
 import { openSession } from '../../../src/index.ts';
+import { KeptHistory } from '../../../src/session/project/kept-history.ts';
 import { ledgerIn } from '../../../src/session/project/read-ledger.ts';
+import { FileNames } from '../../../src/storage/file-names.ts';
 import { editFile, encryptFile, MANIFEST, readFile, withListedFiles } from '../../support/files/listed-data.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 
@@ -38,7 +41,7 @@ test('the ledger follows a listed link again before each guarded step', async ()
   expect(listed()).toBe('a.bin');
   rmSync(link);
   symlinkSync('b.bin', link);
-  await ledger.refresh();
+  await ledger.project.refresh();
   expect(listed()).toBe('b.bin');
 });
 
@@ -53,4 +56,31 @@ test('a manifest has other rows after an edit, and after a file has got the name
   expect(paths()).toEqual([]);
   fixture.write('# 1', '');
   expect(paths()).toEqual(['# 1']);
+});
+
+test('a command keeps its ledger only until somebody writes a run, a record or a list', async () => {
+  const fixture = await withListedFiles();
+  const history = new KeptHistory();
+  const read = () => ledgerIn(join(fixture.dir, '.keyferry'), { history });
+  const changes = [
+    () => fixture.json(5, 'check'),
+    () => editFile(fixture, MANIFEST, /^b.*\n/m, ''),
+    () => fixture.json(0, 'run', 'replace-keys', '-i', 'prefix=archive-', '--yes'),
+  ];
+  for (const change of changes) {
+    const ledger = await read();
+    expect((await read()) === ledger).toBe(true);
+    await change();
+    expect((await read()) === ledger).toBe(false);
+  }
+});
+
+test('links are followed also in a folder that is listed because it has many files', () => {
+  const fixture = new MigrationFixture();
+  symlinkSync('.', join(fixture.dir, 'here'));
+  symlinkSync('anna.pem', join(fixture.dir, 'link'));
+  const names = new FileNames();
+  for (let visit = 0; visit < 150; visit += 1)
+    for (const name of ['anna.pem', 'link'])
+      expect(names.realPath(join(fixture.dir, 'here', name))).toBe(join(fixture.dir, 'anna.pem'));
 });

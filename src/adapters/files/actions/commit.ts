@@ -4,13 +4,16 @@
  */
 
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
-import { type FileServices, fileAction } from '../../../device/built-in/connection.ts';
-import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import { fileAction } from '../../../device/built-in/connection.ts';
+import type { FileReading, ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../schema/shape.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
+import { whyOtherRecipient } from '../cms-names.ts';
 import { isOpen } from '../earlier-result.ts';
+import type { KekRun } from '../keks.ts';
+import { statesFor } from '../listed/owner.ts';
 import {
   isFile,
   originalPath,
@@ -20,7 +23,6 @@ import {
   readRecord,
   resultPath,
 } from '../listed/reencrypted-file.ts';
-import { whyUnreadable } from '../listed/result-proof.ts';
 import { folderFindings } from '../paths.ts';
 import { alone, forecastResult, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
@@ -66,8 +68,7 @@ export const commitFile = fileAction({
       const record = readRecord(file);
       if (record === null) throw failed(`${file} has no result yet`, 'Run the playbook reencrypt-data first.');
       if (await isCommitted(file, record)) return resultOf(file, record);
-      const { current } = await readListedFile(file, record);
-      const why = await whyUnreadable(file, connection.devices, { sha256, current });
+      const why = await whyUnusable(await readListedFile(file, record), sha256, connection);
       if (why !== null) {
         const hint = `Run the playbook ${playbookFor(record)} again.`;
         throw failed(`the result for ${file} was not put in place: ${why}`, hint);
@@ -105,9 +106,14 @@ export const commitFile = fileAction({
   ],
 });
 
-async function findings(path: string, sha256: string, plan: FileServices): Promise<readonly Finding[]> {
+async function whyUnusable(file: FileReading, sha256: string, run: KekRun): Promise<string | null> {
+  return (await statesFor(run).whyUnreadable(file, run.devices, sha256)) ?? (await whyOtherRecipient(run, file));
+}
+
+async function findings(path: string, sha256: string, plan: KekRun): Promise<readonly Finding[]> {
   const { devices } = plan;
-  const { state, record } = (await readingFor(plan, path)).current;
+  const file = await readingFor(plan, path);
+  const { state, record } = file.current;
   if (state === 'none') {
     if (record === null)
       return [block('it has no result yet; run reencrypt-data first, or rewrap-data-keys for a data key')];
@@ -115,15 +121,14 @@ async function findings(path: string, sha256: string, plan: FileServices): Promi
       ? [block(`it has changed since it was re-encrypted; run ${playbookFor(record)} again`)]
       : [block(`its result is not complete; run ${playbookFor(record)} again`)];
   }
-  const why = await whyUnreadable(path, devices, { sha256, current: { state, record } });
+  const why = await whyUnusable(file, sha256, plan);
   const undo = state === 'committed' ? 'roll back the run that put the result in place, and ' : '';
   const again = `${undo}run ${playbookFor(record)} again`;
   const remedy = isOpen(record, devices) ? again : `add this HSM to the devices file; if it is lost, ${again}`;
   if (why !== null) return [block(`its result cannot be used: ${why}; ${remedy}`)];
   if (state === 'committed') return [{ level: 'duplicate', reason: 'its result has already replaced it' }];
   // A commit that was interrupted leaves the old file under both names.
-  const isFree =
-    (await statIfThere(originalPath(path))) === null || (await isFile(originalPath(path), record.original));
+  const isFree = !file.hasOriginal || (await isFile(originalPath(path), record.original));
   if (!isFree) return [block(`${originalPath(path)} already exists; delete it if nobody needs it any more`)];
   const doubt = 'not authenticated: the old key may have been the wrong one, so open it before you delete the old file';
   return [...(await folderFindings(path)), ...(record.proof === 'none' ? [note(doubt)] : [])];

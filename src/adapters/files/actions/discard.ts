@@ -15,11 +15,11 @@ import {
   isRewritten,
   originalPath,
   partPath,
+  readListedFile,
   recordInPlace,
   recordPath,
   removeParts,
   resultPath,
-  stateOf,
   writeRecord,
 } from '../listed/reencrypted-file.ts';
 import { alone, readAlone } from '../results.ts';
@@ -32,8 +32,9 @@ async function recordThatStays(
   file: string,
   { isUnfinished, isThere }: Readonly<Record<'isUnfinished' | 'isThere', boolean>>,
 ): Promise<ReencryptionRecord | null> {
-  const current = await stateOf(file);
-  const isOfEarlierCall = isUnfinished && (isThere || (await isRewritten(file, current)));
+  const reading = await readListedFile(file);
+  const { current } = reading;
+  const isOfEarlierCall = isUnfinished && (isThere || isRewritten(reading));
   return isOfEarlierCall ? current.record : (current.record?.earlier ?? null);
 }
 

@@ -2,6 +2,7 @@
  * write-manifest writes a manifest again, with the keys, algorithms and IVs that its files have now. If no row has to
  * change, the old manifest is right, and a new one from earlier is deleted.
  */
+
 import { rm } from 'node:fs/promises';
 import { type FilesConnection, fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, block, done } from '../../../device/kit/action.ts';
@@ -10,6 +11,7 @@ import { namesAndMore } from '../../../encoding/wording.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { systemReason } from '../../../storage/read-file.ts';
+import { copyRightsAt } from '../access-rights.ts';
 import { writeArtifact } from '../artifact.ts';
 import { attempt, exists, failure } from '../key-file.ts';
 import { currentRows, type ManifestFile } from '../listed/current-rows.ts';
@@ -69,7 +71,13 @@ async function write(
     return old;
   }
   const bytes = Buffer.from(changedManifest({ ...manifest, rows }, changes));
-  await writeArtifact({ path: file, bytes, replace: true });
+  // Applications read and write this file. If its rights cannot be kept, they still need their IVs.
+  const keepRights = (temporary: string): Promise<void> =>
+    copyRightsAt(file, temporary).catch((error: unknown) => {
+      if (!(error instanceof KeyferryError)) throw error;
+      notice(`${file} could not keep its owner or its rights. Set them again, so that the applications can use it.`);
+    });
+  await writeArtifact({ path: file, bytes, replace: true, finish: earlier === null ? undefined : keepRights });
   notice(`The new keys, algorithms and IVs of the files are in ${file}`);
   if (unproven.length > 0) {
     notice(

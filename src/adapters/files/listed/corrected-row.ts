@@ -3,33 +3,26 @@
  * ECB give wrong plaintext without an error. So a row that says something else today puts its result in doubt. A row
  * may also describe the result itself, as those of the new manifest do.
  */
+
 import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
   earlierRecords,
+  type FileReading,
   isNameOf,
   type ReencryptionRecord,
-  type ReencryptionState,
 } from '../../../device/built-in/file-record.ts';
-import type { ManifestRow, RowQuestion } from '../../../device/built-in/files-adapter.ts';
+import type { StateQuestion } from '../../../device/built-in/file-states.ts';
+import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
 import { isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
 import type { Locator } from '../../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
 import { fitsBothAlphabets, peekDataKey } from '../alphabets.ts';
-import { rowsOf } from '../manifest-index.ts';
-import {
-  isOriginalInPlace,
-  isRewritten,
-  originalPath,
-  playbookFor,
-  recordPath,
-  resultPath,
-  rowDigestOf,
-  stateOf,
-} from './reencrypted-file.ts';
-import { CERTAIN, hasDigest, isOldKeySame, tryKey, tryKeys } from './result-proof.ts';
+import { isRewritten, originalPath, playbookFor, recordPath, resultPath, rowDigestOf } from './reencrypted-file.ts';
+import { hasDigest, isCertain, isOldKeySame, tryKey, tryKeys } from './result-proof.ts';
+import type { Observation } from './state.ts';
 
-export interface Row {
+interface Row {
   /** A step has no cell `key`, because it gets the key itself. */
   readonly cells: ManifestRow['values'];
   /** The key that the row names, if the caller has found it on its device. */
@@ -37,39 +30,38 @@ export interface Row {
 }
 
 /** Only the record says with which row a result was made. Returns null if nothing shows that the file had a result. */
-async function whyRecordIsMissed(path: string): Promise<string | null> {
+function whyRecordIsMissed({ path, hasOriginal, hasResult }: FileReading): string | null {
   const missing = `its record ${recordPath(path)} is missing or unreadable, so nothing shows that its result is right; restore the record, or`;
-  if ((await statIfThere(originalPath(path))) !== null)
-    return `${missing} test the file with its application and then move ${originalPath(path)} away`;
-  if ((await statIfThere(resultPath(path))) !== null) return `${missing} move ${resultPath(path)} away`;
+  if (hasOriginal) return `${missing} test the file with its application and then move ${originalPath(path)} away`;
+  if (hasResult) return `${missing} move ${resultPath(path)} away`;
   return null;
 }
 
 /** Compares a result with its rows in today's manifest. Returns null, or the objection with the way on. */
-export async function whyListedOtherwise(
-  path: string,
-  { manifest, devices, key }: RowQuestion,
-  justRead?: ReencryptionState,
+export async function objectionTo(
+  { file, manifest, rows, newRows }: Observation,
+  { devices, key, cells: ofStep }: StateQuestion,
 ): Promise<string | null> {
-  const current = justRead ?? (await stateOf(path));
-  const { state, record } = current;
+  const { path } = file;
+  const { state, record } = file.current;
+  if (ofStep !== undefined) return await whyOutdated(file, { cells: ofStep, oldKey: key }, devices);
   if (manifest === null) return null;
-  if (record === null) return await whyRecordIsMissed(path);
+  if (record === null) return whyRecordIsMissed(file);
   // An earlier release could migrate a file again only without its record, so this one may be of another migration.
   if (key !== undefined && record.rowDigest === undefined && key.serial !== record.original.key.serial) return null;
-  for (const { values: cells, problem } of rowsOf(path, manifest)) {
+  for (const { values: cells, problem } of rows) {
     if (problem !== null) return `its row has a mistake (${problem}); correct it`;
     const row = { cells, oldKey: key && isNameOf(cells.key, { key }) ? key : undefined };
     const earlier = migrationBefore(path, cells, record);
     const why = earlier
-      ? await whyOtherDigest(path, { cells, madeBy: earlier, record }, devices)
-      : await whyOutdated(path, row, current, devices);
+      ? await whyOtherDigest(file, { cells, madeBy: earlier, record }, devices)
+      : await whyOutdated(file, row, devices);
     if (why !== null) return state === 'none' ? why : `${why}; ${wayToConvertAgain(record)}`;
   }
   if (state !== 'committed' || key === undefined) return null;
   // People also add digests to the new manifest, when they prepare the next migration.
-  for (const { values: cells } of rowsOf(path, `${manifest}.new`))
-    if ((await whyOtherDigest(path, { cells, madeBy: record, record }, devices)) !== null)
+  for (const { values: cells } of newRows)
+    if ((await whyOtherDigest(file, { cells, madeBy: record, record }, devices)) !== null)
       return `nothing shows that it has the SHA-256 of its row in ${manifest}.new; correct that digest, or write it into ${manifest} too, correct the row there, and ${wayToConvertAgain(record)}`;
   return null;
 }
@@ -95,26 +87,22 @@ const OTHER_DIGEST = 'nothing shows that its result has the SHA-256 that its row
 
 /** Tries the file in place if the row has a digest that the conversion `madeBy` has not compared. */
 async function whyOtherDigest(
-  path: string,
+  { path, isOriginal }: FileReading,
   { cells, madeBy, record }: Pick<Row, 'cells'> & Readonly<Record<'madeBy' | 'record', ReencryptionRecord>>,
   devices: OpenDevices,
 ): Promise<string | null> {
   const { sha256 = '' } = cells;
   if (isProven(madeBy) || !isNewDigest(sha256, madeBy)) return null;
-  const encryption = (await isOriginalInPlace(path, record)) ? record.original : record.result;
+  const encryption = isOriginal ? record.original : record.result;
   return (await hasDigest(path, { encryption, record, devices }, sha256)) ? null : OTHER_DIGEST;
 }
 
 /** Returns null if the file has no result, or one that counts for this row. */
-export async function whyOutdated(
-  path: string,
-  row: Row,
-  current: ReencryptionState,
-  devices: OpenDevices,
-): Promise<string | null> {
-  const { state, record } = current;
+async function whyOutdated(file: FileReading, row: Row, devices: OpenDevices): Promise<string | null> {
+  const { path } = file;
+  const { state, record } = file.current;
   if (record === null) return null;
-  if (state === 'none') return (await isRewritten(path, current)) ? await whyInDoubt(path, row, record, devices) : null;
+  if (state === 'none') return isRewritten(file) ? await whyInDoubt(path, row, record, devices) : null;
   const place = state === 'ready' ? resultPath(path) : path;
   const cell = changedCell(place, row, record);
   if (cell !== null) return `its result was made with another ${cell} than its row has now`;
@@ -203,7 +191,7 @@ async function whyInDoubt(
   if (cell === null || (await describesFileInPlace(path, row, record, devices))) return null;
   const original = originalPath(path);
   const reading = await tryKeys(path, record, devices);
-  // Such a file is not known to come from the result, so it is converted like a new one.
+  // Such a file is not known to come from the result, so writer.ts decides about it.
   if (reading?.key === 'old' || (reading === null && (await statIfThere(original)) === null)) return null;
   return (
     `it was converted with another ${cell} than its row has now, and has been written since, so keyferry keeps both files and their keys; ` +
@@ -225,5 +213,5 @@ async function describesFileInPlace(
   const showsIv = record.result.isIvInFront === true || record.result.algorithm === 'aes-gcm';
   if (!showsIv || iv === '' || !namesRecordedKey(row, record)) return false;
   const reading = await tryKey(path, attempt);
-  return reading.certainty === CERTAIN && reading.iv === attempt.encryption.iv;
+  return isCertain(reading.outcome) && reading.iv === attempt.encryption.iv;
 }

@@ -5,7 +5,12 @@
  */
 import { stat } from 'node:fs/promises';
 import type { OpenDevices } from '../../../device/built-in/connection.ts';
-import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import {
+  type Encryption,
+  type FileReading,
+  isNameOf,
+  type ReencryptionRecord,
+} from '../../../device/built-in/file-record.ts';
 import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
 import { giveWay } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
@@ -14,7 +19,7 @@ import { FileNames, listedPath } from '../../../storage/file-names.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import type { Manifest } from '../manifest.ts';
 import { fileFailure } from '../reencryption.ts';
-import { isFile, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
+import { isFile, isRewritten, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
 import { tryKeys } from './result-proof.ts';
 
 type Cells = ManifestRow['values'];
@@ -136,6 +141,20 @@ async function rewrittenCells(
     ...(reading === null ? {} : { iv: reading.iv }),
     ...(row.sha256 === undefined && sha256 === '' ? {} : { sha256 }),
   };
+}
+
+/** True if applications would not find the present key, algorithm and IV of a file that was cut over. */
+export function isBehind(file: FileReading, row: Cells, newRow: Cells | undefined): boolean {
+  const { state, record } = file.current;
+  if (record === null) return false;
+  const { original, result } = record;
+  if (isRewritten(file))
+    return !hasIv(row, original) && newRow !== undefined && hasIv(newRow, result) && !hasIv(row, result);
+  if (state !== 'committed') return false;
+  // People may have put the new manifest in the place of the old one.
+  const cells = newRow ?? row;
+  const hasOldName = isNameOf(cells.key, original) && !isNameOf(cells.key, result);
+  return hasOldName || !hasIv(cells, result) || (cells.algorithm ?? result.algorithm) !== result.algorithm;
 }
 
 function newCells(row: Cells, { result }: Pick<ReencryptionRecord, 'result'>): Cells {

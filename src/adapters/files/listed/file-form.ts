@@ -1,5 +1,5 @@
 /** Tells the gate what a device must be able to do in order to read a listed file. */
-import type { DescribedFile, FileForm } from '../../../device/built-in/files-adapter.ts';
+import type { FileForm } from '../../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { cmsRecipients, isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
 import { DATA_CIPHERS } from '../../../formats/encrypted-data/data-cipher.ts';
@@ -7,15 +7,17 @@ import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { HEAD_BYTES, MAX_KEY_BYTES } from '../../../formats/encrypted-data/data-key-file.ts';
 import type { Locator } from '../../../keys/key-record.ts';
 import { readRegularFile, statIfThere, unreadableFile } from '../../../storage/read-file.ts';
-import { rowsOf } from '../manifest-index.ts';
 
-export async function formOf({ path, manifest, algorithm }: DescribedFile, key?: Locator): Promise<FileForm> {
+export async function formOf(
+  path: string,
+  { algorithm, iv }: { readonly algorithm: string; readonly iv?: string | undefined },
+  key?: Locator,
+): Promise<FileForm> {
   const size = Number((await statIfThere(path))?.size ?? 0);
   const start = size === 0 ? Buffer.alloc(0) : beginningOf(path, 32);
   if (isEnvelopedData(start)) return { algorithms: cmsAlgorithms(path, key), size, mayBeDataKey: true, isCms: true };
   const isKnown = Object.hasOwn(DATA_CIPHERS, algorithm) || dataKeyAlgorithm(algorithm) !== undefined;
   const isOfVault = start.toString('latin1').startsWith('vault:v');
-  const iv = algorithm === 'aes-gcm' && manifest !== null ? rowsOf(path, manifest)[0]?.values.iv : undefined;
   return {
     algorithms: isKnown && !isOfVault ? [algorithm] : [],
     size,

@@ -28,13 +28,13 @@ import { isResultKey } from './result-proof.ts';
 /** Returns the record of the migration that has put the file in place under this key, or null if there is none. */
 export async function finishedMigration(
   path: string,
-  { current }: FileReading,
+  file: FileReading,
   { locator }: KeyRef,
   devices: OpenDevices,
 ): Promise<ReencryptionRecord | null> {
-  const { state, record } = current;
+  const { state, record } = file.current;
   if (record === null || hasRecordedName(record.original, locator)) return null;
-  if (state !== 'committed' && !(await isRewritten(path, current))) return null;
+  if (state !== 'committed' && !isRewritten(file)) return null;
   return (await isResultKey(path, record, locator, devices)) ? record : null;
 }
 
@@ -42,11 +42,11 @@ export async function finishedMigration(
 export async function versionUnder(
   path: string,
   oldKey: KeyRef,
-  run: Pick<FileServices, 'devices' | 'readings'>,
+  run: Pick<FileServices, 'devices' | 'fileStates'>,
 ): Promise<string> {
   const reading = await readingFor(run, path);
   const finished = await finishedMigration(path, reading, oldKey, run.devices);
-  return finished === null ? await oldFilePath(path, reading) : path;
+  return finished === null ? oldFilePath(reading) : path;
 }
 
 interface KeptPaths {
@@ -88,11 +88,15 @@ export async function bringBack(path: string, record: ReencryptionRecord): Promi
  * A program that has a file open during the cut-over goes on writing into the old version, with the old key. Returns
  * the path of such a version, also if a later migration has given it a number.
  */
-export async function changedOriginal(path: string, key: Locator): Promise<string | null> {
+export async function changedOriginal(
+  { path, latest, hasOriginal }: FileReading,
+  key: Locator,
+): Promise<string | null> {
   for (let number = 0; ; number += 1) {
     const suffix = number === 0 ? '' : `.${number}`;
-    const [original, record] = [originalPath(path) + suffix, readRecord(path, recordPath(path) + suffix)];
-    const isThere = await exists(original);
+    const original = originalPath(path) + suffix;
+    const record = number === 0 ? latest : readRecord(path, recordPath(path) + suffix);
+    const isThere = number === 0 ? hasOriginal : await exists(original);
     if (record === null && !isThere) return null;
     const isOfKey = record?.original.key.serial === key.serial && !hasRecordedName(record.result, key);
     if (isThere && isOfKey && !(await isFile(original, record.original))) return original;

@@ -10,7 +10,7 @@
  * the next commit, the unusable file stays at `a`. later-migration.ts describes a further migration of `a`.
  */
 import { createHash, hash } from 'node:crypto';
-import { type BigIntStats, createReadStream, lstatSync, readFileSync } from 'node:fs';
+import { type BigIntStats, createReadStream, lstatSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { FileServices } from '../../../device/built-in/connection.ts';
 import type {
@@ -95,10 +95,11 @@ const DIGESTS = new Map<string, { readonly version: string; readonly sha256: str
  * replaced or deleted because of the answer. Rejects with `file-unreadable`.
  */
 export async function isFile(path: string, mark: FileMark, { isQuick = false } = {}): Promise<boolean> {
-  const stats = await statIfThere(path);
-  if (stats === null || !stats.isFile() || Number(stats.size) !== mark.size) return false;
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (found === undefined || !found.isFile() || found.size !== mark.size) return false;
   try {
     if (mark.size <= SMALL_BYTES) return hash('sha256', readFileSync(path)) === mark.sha256;
+    const stats = statSync(path, { bigint: true });
     return (isQuick && isSameMark(fileStampOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
@@ -148,27 +149,41 @@ export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>):
 }
 
 /** True if the file is neither of the recorded versions and no result waits, so an application has written it. */
-export async function isRewritten(path: string, { state, record }: ReencryptionState): Promise<boolean> {
-  if (state !== 'none' || record === null || (await statIfThere(path)) === null) return false;
-  return (await statIfThere(resultPath(path))) === null && !(await isFile(path, record.original));
-}
+export const isRewritten = ({ current, isThere, isOriginal, hasResult }: FileReading): boolean =>
+  current.state === 'none' && current.record !== null && isThere && !hasResult && !isOriginal;
 
 /** Returns `NAME.original` if a result is committed and that file still exists. Otherwise returns `path`. */
-export async function oldFilePath(path: string, { inPlace }: FileReading): Promise<string> {
-  const original = originalPath(path);
-  return inPlace !== null && (await statIfThere(original)) !== null ? original : path;
-}
+export const oldFilePath = ({ path, inPlace, hasOriginal }: FileReading): string =>
+  inPlace !== null && hasOriginal ? originalPath(path) : path;
+
+const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined;
 
 export async function readListedFile(path: string, latest = readRecord(path)): Promise<FileReading> {
   const inPlace = await recordInPlace(path, latest);
-  return { latest, inPlace, current: await stateWith(path, latest, inPlace) };
+  const current = await stateWith(path, latest, inPlace);
+  const [isThere, hasResult, hasOriginal] = [
+    inPlace !== null || exists(path),
+    exists(resultPath(path)),
+    exists(originalPath(path)),
+  ];
+  const isOriginal = isThere && (await hasOriginalContent(path, current, inPlace));
+  return { path, latest, inPlace, current, isThere, isOriginal, hasResult, hasOriginal };
+}
+
+/** Reads the file only if its state does not show the answer. Under a moved key, a result can equal its original. */
+async function hasOriginalContent(
+  path: string,
+  { state, record }: ReencryptionState,
+  inPlace: ReencryptionRecord | null,
+): Promise<boolean> {
+  if (record === null) return false;
+  if (inPlace !== null) return inPlace.result.sha256 === record.original.sha256;
+  return state === 'ready' || (await isFile(path, record.original));
 }
 
 /** A plan gets the reading that its steps share, and a run reads the file again. */
-export const readingFor = ({ readings }: Pick<FileServices, 'readings'>, path: string): Promise<FileReading> =>
-  readings?.of(path, { readListedFile }) ?? readListedFile(path);
-
-export const stateOf = async (path: string): Promise<ReencryptionState> => (await readListedFile(path)).current;
+export const readingFor = ({ fileStates }: Pick<FileServices, 'fileStates'>, path: string): Promise<FileReading> =>
+  fileStates?.observe(path) ?? readListedFile(path);
 
 async function stateWith(
   path: string,
@@ -187,10 +202,6 @@ async function stateWith(
   if (isReady) return { state: 'ready', record };
   return inPlace === null ? { state: 'none', record } : { state: 'committed', record: inPlace };
 }
-
-/** True if applications still use the old version of the file, with the content that its record describes. */
-export const isOriginalInPlace = (path: string, record: ReencryptionRecord): Promise<boolean> =>
-  isFile(path, record.original);
 
 export async function serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<string[]> {
   const { result, original, newKey } = record;

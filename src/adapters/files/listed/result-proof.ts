@@ -16,7 +16,7 @@ import {
 } from '../../../device/built-in/file-record.ts';
 import type { FileVerification } from '../../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../../formats/encrypted-data/data-key-file.ts';
 import {
@@ -29,7 +29,7 @@ import { type KeyRef, type Locator, labelText, locatorName } from '../../../keys
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne, openFileOf } from '../encrypted-content.ts';
-import { isFile, originalPath, resultPath, stateOf } from './reencrypted-file.ts';
+import { isFile, originalPath, readListedFile, resultPath } from './reencrypted-file.ts';
 
 interface ProofOptions {
   /** The SHA-256 of the content or the data key from the manifest, in hex, or an empty text. */
@@ -38,7 +38,11 @@ interface ProofOptions {
   readonly isThorough?: boolean;
   /** The state of the file, if the caller has just read it. */
   readonly current?: ReencryptionState;
+  /** With these, each new key is asked for its fingerprint only once. */
+  readonly marks?: KnownMarks | undefined;
 }
+
+export type KnownMarks = WeakMap<KeyDevice, Map<string, Promise<Fingerprint | null>>>;
 
 /** `method` is a fingerprint method, or another kind of evidence such as `gcm-tag`. */
 type ContentCheck = Omit<FileVerification, 'result'>;
@@ -63,9 +67,9 @@ export async function whyUnreadable(
 export async function proveResult(
   path: string,
   devices: OpenDevices,
-  { sha256 = '', isThorough = false, current }: ProofOptions = {},
+  { sha256 = '', isThorough = false, current, marks }: ProofOptions = {},
 ): Promise<ContentCheck> {
-  const { state, record } = current ?? (await stateOf(path));
+  const { state, record } = current ?? (await readListedFile(path)).current;
   if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
   if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
   const result = encryptedFile(state === 'committed' ? path : resultPath(path), record.result, devices);
@@ -79,7 +83,7 @@ export async function proveResult(
       `${inWords(result)} does not decrypt it: it is another key, or is switched off; if it is disabled or scheduled for deletion, undo that first`,
     );
   }
-  const isKeySame = await hasMark(result, record.newKey ?? null);
+  const isKeySame = await hasMark(result, record.newKey ?? null, marks);
   if (isKeySame === false)
     throw failure('data-invalid', `${inWords(result)} has the name of the key that encrypted it, but is another key`);
   const ofKey = isKeySame && record.newKey ? strong(record.newKey.method) : null;
@@ -157,34 +161,44 @@ interface Reading {
 export async function tryKeys(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<Reading | null> {
   const attempt = (encryption: ReencryptionRecord['result']) => tryKey(path, { encryption, record, devices });
   const next = await attempt(record.result);
-  if (next.certainty === CERTAIN) return { key: 'new', iv: next.iv };
+  if (isCertain(next.outcome)) return { key: 'new', iv: next.iv };
   const old = await attempt(record.original);
-  if (old.certainty === next.certainty) return null;
-  return old.certainty > next.certainty ? { key: 'old', iv: old.iv } : { key: 'new', iv: next.iv };
+  if (isCertain(old.outcome)) return { key: 'old', iv: old.iv };
+  if ((old.outcome === 'random') === (next.outcome === 'random')) return null;
+  return old.outcome === 'random' ? { key: 'old', iv: old.iv } : { key: 'new', iv: next.iv };
 }
 
 interface Attempt {
-  readonly encryption: ReencryptionRecord['result'];
-  readonly record: ReencryptionRecord;
+  readonly encryption: Encryption;
+  readonly record: Pick<ReencryptionRecord, 'isDataKey'>;
   readonly devices: OpenDevices;
   /** The SHA-256 that the content or the data key has according to a manifest, in hex. */
   readonly sha256?: string | undefined;
 }
 
-/** Tries one key on a file as it is now. `certainty` is 0 if the key does not read the file, or cannot be tried. */
+/**
+ * `proven`: a tag or a digest confirms the content. `readable`: the key is right, but nothing confirms the IV.
+ * `random`: only the padding fits, as it does for one wrong key in 256.
+ * `refused`: the key cannot have encrypted the file.
+ */
+export type Outcome = 'proven' | 'readable' | 'random' | 'refused' | 'untried';
+
+export const isCertain = (outcome: Outcome): boolean => outcome === 'proven' || outcome === 'readable';
+
+/** Tries one key on a file as it is now. */
 export async function tryKey(
   path: string,
   { encryption, record, devices, sha256 = '' }: Attempt,
-): Promise<{ readonly iv: string; readonly certainty: number }> {
+): Promise<{ readonly iv: string; readonly outcome: Outcome }> {
   const stats = await statIfThere(path);
-  if (stats === null || !stats.isFile()) return { iv: encryption.iv, certainty: 0 };
+  if (stats === null || !stats.isFile()) return { iv: encryption.iv, outcome: 'untried' };
   const iv =
     encryption.isIvInFront === true
       ? readRegularFile(path, encryption.iv.length / 2 - 1).toString('hex')
       : encryption.iv;
   const file = encryptedFile(path, { ...encryption, iv, size: Number(stats.size) }, devices);
-  const certainty = file && (await certaintyOf(file, record.isDataKey === true, sha256).catch(nullForItem));
-  return { iv, certainty: certainty ?? 0 };
+  if (file === null) return { iv, outcome: 'untried' };
+  return { iv, outcome: await outcomeOf(file, record.isDataKey === true, sha256).catch(outcomeOfFailure) };
 }
 
 /** True only if the key decrypts the file to content, or to a data key, with this SHA-256. */
@@ -201,35 +215,33 @@ export async function hasDigest(
   return (await digestOf(file).catch(nullForItem))?.sha256 === sha256.toLowerCase();
 }
 
-/** `refused`: the key cannot have encrypted the file. `unknown`: the key could not be tried. */
-export type Decrypted = 'readable' | 'random' | 'refused' | 'unknown';
-
-/** Decrypts a whole file as it is now, without the help of a record. */
-export async function decryptedBy(path: string, encryption: Encryption, devices: OpenDevices): Promise<Decrypted> {
-  const size = Number((await statIfThere(path))?.size ?? 0);
-  const file = encryptedFile(path, { ...encryption, size }, devices);
-  if (file === null) return 'unknown';
-  try {
-    return (await digestOf(file)).isRandom ? 'random' : 'readable';
-  } catch (error) {
-    if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
-    return error.code === 'data-invalid' ? 'refused' : 'unknown';
+/** Rejects if the key does not read the file. */
+async function outcomeOf(file: EncryptedFile, isDataKey: boolean, sha256: string): Promise<Outcome> {
+  const { algorithm, isOfService } = file.encryption;
+  if (isOfService === true) return (await isReadByService(file)) ? 'proven' : 'untried';
+  if (isDataKey) {
+    if ((await openInside(file, null, sha256)) === null) return 'untried';
+    return dataKeyAlgorithm(algorithm)?.isAuthenticated === true || sha256 !== '' ? 'proven' : 'random';
   }
+  if (!Object.hasOwn(DATA_CIPHERS, algorithm)) return 'untried';
+  const content = await digestOf(file);
+  if (algorithm === 'aes-gcm' || content.sha256 === sha256.toLowerCase()) return 'proven';
+  return content.isRandom ? 'random' : 'readable';
 }
 
-/** A wrong key gives a valid padding in one of 256 cases, so padding alone makes the key only likely. */
-export const [LIKELY, CERTAIN] = [1, 2];
+function outcomeOfFailure(error: unknown): Outcome {
+  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+  return error.code === 'data-invalid' ? 'refused' : 'untried';
+}
 
-/** Rejects if the key does not read the file. Returns null if its device cannot try it. */
-async function certaintyOf(file: EncryptedFile, isDataKey: boolean, sha256: string): Promise<number | null> {
-  const { algorithm } = file.encryption;
-  if (file.encryption.isOfService === true) return (await isReadByService(file)) ? CERTAIN : null;
-  if (!isDataKey) {
-    const content = await digestOf(file);
-    return !content.isRandom || algorithm === 'aes-gcm' || content.sha256 === sha256.toLowerCase() ? CERTAIN : LIKELY;
-  }
-  if ((await openInside(file, null, sha256)) === null) return null;
-  return dataKeyAlgorithm(algorithm)?.isAuthenticated === true || sha256 !== '' ? CERTAIN : LIKELY;
+/** True if the old key reads the old file as surely as it did when the file was re-encrypted. */
+export async function readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean> {
+  // The fingerprint saves decrypting the file.
+  const isSame = await isOldKeySame(path, record, devices);
+  if (isSame !== null) return isSame;
+  const place = (await isFile(originalPath(path), record.original)) ? originalPath(path) : path;
+  const { outcome } = await tryKey(place, { encryption: record.original, record, devices });
+  return isCertain(outcome) || (outcome === 'random' && (record.proof === 'none' || record.proof === 'sha256'));
 }
 
 /** Decryption comes first, because that fingerprint also proves that the key may still decrypt the file. */
@@ -237,8 +249,9 @@ const MARK_METHODS: readonly FingerprintMethod[] = ['decrypt-ecb', ...FINGERPRIN
 
 /** Returns null if the device cannot compute a fingerprint of this key. */
 export async function markOfKey({ device }: BoundDevice, key: KeyRef, salt: Uint8Array): Promise<KeyMark | null> {
-  const fingerprint = await sharedFingerprint(device, key, salt, MARK_METHODS);
-  return fingerprint === null ? null : { ...fingerprint, salt: Buffer.from(salt).toString('hex') };
+  const inHex = Buffer.from(salt).toString('hex');
+  const fingerprint = await sharedFingerprint(device, key, inHex, MARK_METHODS);
+  return fingerprint === null ? null : { ...fingerprint, salt: inHex };
 }
 
 /** True if the device still has the key that decrypted the old file. Null if no fingerprint can show this. */
@@ -272,30 +285,39 @@ export async function isResultKey(
 }
 
 /** True if the key has the recorded fingerprint. Null if none is recorded, or if the device cannot compute it. */
-async function hasMark({ device, key }: EncryptedFile, mark: KeyMark | null): Promise<boolean | null> {
+async function hasMark(
+  { device, key }: EncryptedFile,
+  mark: KeyMark | null,
+  known?: KnownMarks,
+): Promise<boolean | null> {
   if (mark === null) return null;
-  const { salt, ...fingerprint } = mark;
+  const { salt, method, value } = mark;
+  const fingerprint = { method, value };
   // If several keys have the name, the device chooses the one with this fingerprint.
   const marked = { ...key, locator: { ...key.locator, fingerprint } };
-  const now = await sharedFingerprint(device.device, marked, Buffer.from(salt, 'hex'), [mark.method]);
+  const now = await sharedFingerprint(device.device, marked, salt, [mark.method], known);
   return now === null ? null : sameFingerprint(now, fingerprint);
 }
 
-const PENDING = new WeakMap<KeyDevice, Map<string, Promise<Fingerprint | null>>>();
+const PENDING: KnownMarks = new WeakMap();
 
-/** Concurrent requests share one call, because thousands of files have the same few keys. No answer is cached. */
+/** Concurrent requests share one call, because thousands of files have the same few keys. Only `known` keeps it. */
 function sharedFingerprint(
   device: KeyDevice,
   key: KeyRef,
-  salt: Uint8Array,
+  salt: string,
   methods: readonly FingerprintMethod[],
+  known = PENDING,
 ): Promise<Fingerprint | null> {
-  const pending = PENDING.get(device) ?? new Map<string, Promise<Fingerprint | null>>();
-  PENDING.set(device, pending);
-  const name = `${locatorName(key.locator)} ${key.locator.fingerprint?.value} ${methods} ${Buffer.from(salt).toString('hex')}`;
-  const answer =
-    pending.get(name) ?? device.fingerprint({ key, salt, methods, byUse: true }).finally(() => pending.delete(name));
+  const pending = known.get(device) ?? new Map<string, Promise<Fingerprint | null>>();
+  known.set(device, pending);
+  const name = `${locatorName(key.locator)} ${key.locator.fingerprint?.value} ${methods} ${salt}`;
+  const earlier = pending.get(name);
+  if (earlier !== undefined) return earlier;
+  const answer = device.fingerprint({ key, salt: Buffer.from(salt, 'hex'), methods, byUse: true });
   pending.set(name, answer);
+  const forget = (): boolean => pending.delete(name);
+  answer.then(known === PENDING ? forget : undefined, forget);
   return answer;
 }
 

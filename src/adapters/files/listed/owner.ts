@@ -1,0 +1,133 @@
+/** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
+import { statSync } from 'node:fs';
+import type { OpenDevices } from '../../../device/built-in/connection.ts';
+import { type FileReading, isFormerKey, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import type { FileState, FileStates, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
+import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/files-adapter.ts';
+import type { Locator } from '../../../keys/key-record.ts';
+import { manifestFiles } from '../source-files.ts';
+import { objectionTo } from './corrected-row.ts';
+import { isBehind } from './current-rows.ts';
+import { formOf } from './file-form.ts';
+import { ManifestIndex } from './manifest-rows.ts';
+import { readListedFile, readRecord } from './reencrypted-file.ts';
+import { type KnownMarks, whyUnreadable } from './result-proof.ts';
+import { type Observation, stateFrom } from './state.ts';
+import { writerOf } from './writer.ts';
+
+/** Limits the memory. Further files are read each time. */
+const MAX_FILES = 20_000;
+
+interface KnownManifest {
+  readonly version: string | undefined;
+  readonly index: ManifestIndex | null;
+  files?: readonly SourceFile[];
+}
+
+interface KnownFile {
+  readonly record: ReencryptionRecord | null;
+  reading?: FileReading;
+}
+
+export class ListedFileOwner implements FileStates {
+  readonly #readsOnce: boolean;
+  readonly #manifests = new Map<string, KnownManifest>();
+  readonly #files = new Map<string, KnownFile>();
+  readonly #marks: KnownMarks | undefined;
+
+  constructor(reads: 'once' | 'each-time') {
+    this.#readsOnce = reads === 'once';
+    this.#marks = this.#readsOnce ? new WeakMap() : undefined;
+  }
+
+  manifestAt(path: string): ManifestIndex | null {
+    return this.#manifest(path).index;
+  }
+
+  async filesIn(manifest: string, onProgress?: (count: number) => void): Promise<readonly SourceFile[]> {
+    const known = this.#manifest(manifest);
+    const files = known.files ?? (await manifestFiles(manifest, onProgress));
+    if (this.#readsOnce && files.length <= MAX_FILES) known.files = files;
+    return files;
+  }
+
+  rowsOf(path: string, manifest: string | null): readonly ListedRow[] {
+    return manifest === null ? [] : (this.manifestAt(manifest)?.rowsOf(path) ?? []);
+  }
+
+  formOf(file: DescribedFile, key?: Locator): Promise<FileForm> {
+    const iv = file.algorithm === 'aes-gcm' ? this.rowsOf(file.path, file.manifest)[0]?.values.iv : undefined;
+    return formOf(file.path, { algorithm: file.algorithm, iv }, key);
+  }
+
+  recordOf(path: string): ReencryptionRecord | null {
+    return this.#file(path).record;
+  }
+
+  async observe(path: string): Promise<FileReading> {
+    const known = this.#file(path);
+    known.reading ??= await readListedFile(path, known.record);
+    return known.reading;
+  }
+
+  async stateOf(file: FileReading, question: StateQuestion): Promise<FileState> {
+    const { manifest, cells, key } = question;
+    const { record } = file.current;
+    const seen: Observation = {
+      file,
+      manifest,
+      rows: cells === undefined ? this.rowsOf(file.path, manifest) : [{ values: cells, problem: null }],
+      newRows: this.#newRowsOf(file.path, manifest),
+      hasMovedOn: record !== null && key !== undefined && isFormerKey(record, key),
+    };
+    const objection = await objectionTo(seen, question);
+    const writer = objection === null ? await writerOf(seen, question) : null;
+    return stateFrom(seen, { objection, writer });
+  }
+
+  whyUnreadable({ path, current }: FileReading, devices: OpenDevices, sha256 = ''): Promise<string | null> {
+    return whyUnreadable(path, devices, { current, sha256, marks: this.#marks });
+  }
+
+  isNewRowBehind(file: FileReading, manifest: string): boolean {
+    const row = this.rowsOf(file.path, manifest).at(-1)?.values;
+    return row !== undefined && isBehind(file, row, this.#newRowsOf(file.path, manifest).at(-1)?.values);
+  }
+
+  /** The cut-over and the gate themselves refuse a new manifest that cannot be read. */
+  #newRowsOf(path: string, manifest: string | null): readonly ListedRow[] {
+    const index = manifest === null ? null : this.manifestAt(`${manifest}.new`);
+    return index?.isReadable ? index.rowsOf(path) : [];
+  }
+
+  #file(path: string): KnownFile {
+    const known = this.#files.get(path) ?? { record: readRecord(path) };
+    if (this.#readsOnce && this.#files.size < MAX_FILES) this.#files.set(path, known);
+    return known;
+  }
+
+  /** Thousands of files share a manifest, so even a run parses it again only when it has changed. */
+  #manifest(path: string): KnownManifest {
+    const known = this.#manifests.get(path);
+    if (known !== undefined && this.#readsOnce) return known;
+    const version = versionOf(path);
+    if (known !== undefined && known.version === version) return known;
+    const read = { version, index: version === undefined ? null : new ManifestIndex(path) };
+    this.#manifests.set(path, read);
+    return read;
+  }
+}
+
+function versionOf(path: string): string | undefined {
+  try {
+    const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+    return stats && `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
+  } catch {
+    // The index names the cause.
+    return 'unreadable';
+  }
+}
+
+/** The steps of a plan share its owner. A step of a run observes its file again. */
+export const statesFor = ({ fileStates }: { readonly fileStates?: FileStates | undefined }): FileStates =>
+  fileStates ?? new ListedFileOwner('each-time');

@@ -1,0 +1,81 @@
+/** Turns the observation of a listed file and the proofs of the devices into its state. This file reads nothing. */
+import type { FileReading } from '../../../device/built-in/file-record.ts';
+import type { FileState, ListedRow } from '../../../device/built-in/file-states.ts';
+import { originalPath, recordPath, resultPath } from './reencrypted-file.ts';
+
+/** All that can be read without a device. */
+export interface Observation {
+  readonly file: FileReading;
+  readonly manifest: string | null;
+  readonly rows: readonly ListedRow[];
+  /** The rows of the file in the manifest that the cut-over writes. */
+  readonly newRows: readonly ListedRow[];
+  /** True if the file has left the old key, and a later migration has converted it again. */
+  readonly hasMovedOn: boolean;
+}
+
+/**
+ * Says who has written a file that was cut over, and that no record describes. `cut-over`: a journal has its digest.
+ * `untried`: the new device cannot try its key on this file.
+ */
+export type Writer = 'old-key' | 'new-key' | 'cut-over' | 'untried' | 'unknown';
+
+export interface Proofs {
+  readonly objection: string | null;
+  /** Null if nothing shows a cut-over, or if the record describes the file. */
+  readonly writer: Writer | null;
+}
+
+export function stateFrom(seen: Observation, { objection, writer }: Proofs): FileState {
+  const { path, current, isThere, hasResult, hasOriginal } = seen.file;
+  const inDoubt = (reason: string): FileState => ({ name: 'in-doubt', reason, objection });
+
+  if (seen.hasMovedOn) return { name: 'moved-on', objection };
+  if (objection !== null)
+    return current.state === 'none' ? inDoubt(objection) : { name: 'outdated', reason: objection, objection };
+  if (current.state === 'ready') return { name: 'converted', objection };
+  if (current.state === 'committed') return { name: 'in-place', objection };
+
+  if (!isThere && !hasResult && current.record !== null) {
+    if (!hasOriginal) return { name: 'deleted', objection };
+    return inDoubt(`only ${originalPath(path)} is left of it; put the file back, or delete both if nobody needs them`);
+  }
+  if (writer === null) return { name: 'unconverted', objection };
+  if (writer === 'old-key') return { name: 'old-again', objection };
+  if (current.record === null) return inDoubt(withoutRecord(seen, writer));
+  if (hasResult) return inDoubt(withSecondResult(path));
+  return writer === 'new-key' ? { name: 'rewritten', objection } : inDoubt(withoutProof(seen, writer));
+}
+
+const OFF_THE_LIST = 'test the file with its application and take it off the list';
+
+const newManifestOf = ({ manifest }: Observation): string =>
+  manifest === null ? 'the new manifest' : `${manifest}.new`;
+
+function withoutRecord(seen: Observation, writer: Writer): string {
+  const ifNew = `restore ${recordPath(seen.file.path)}, or ${OFF_THE_LIST}`;
+  if (writer === 'cut-over') return `a cut-over has already converted it, but its record is missing; ${ifNew}`;
+  return (
+    'it seems to have been cut over, its record is missing, and a second conversion would damage it; ' +
+    `if it is under the new key, ${ifNew}; if it is still the old file, delete its row in ${newManifestOf(seen)}`
+  );
+}
+
+function withSecondResult(path: string): string {
+  return (
+    `it has been written while ${resultPath(path)} waited to replace it; if it is right, delete that result; ` +
+    `if it is damaged, move it away, give ${originalPath(path)} its name, and convert that again`
+  );
+}
+
+function withoutProof(seen: Observation, writer: Writer): string {
+  const list = newManifestOf(seen);
+  const ifNew =
+    writer === 'untried'
+      ? `no open device can try that without showing a key, so ${OFF_THE_LIST}`
+      : `write its IV and SHA-256 into ${list}, or ${OFF_THE_LIST}`;
+  return (
+    `it has changed since its commit, and nothing proves that the new key reads it; ${ifNew}; ` +
+    `if the old device has written it, correct its row, move ${recordPath(seen.file.path)} away, and delete its row in ${list}`
+  );
+}

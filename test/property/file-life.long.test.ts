@@ -1,0 +1,28 @@
+/** What an independent reader could read before a command, it can read afterwards, and the screens lead to the end. */
+import fc from 'fast-check';
+import { test } from 'vitest';
+import { sized } from '../support/runner/sizes.ts';
+import { FileLife, type Kind, STEPS, type Step } from './file-life.ts';
+
+const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? 1);
+
+type Life = readonly [Kind['key'], Kind['list'], readonly Step[]];
+
+/** Each of these lives has once ended in a loss or a dead end. */
+const PINNED: readonly Life[] = [
+  ['moved', 'data', ['cut over', 'write with the new key', 'delete the original']],
+  ['moved', 'data', ['cut over', 'delete the record', 'delete the original']],
+  ['replaced', 'data', ['no room for .new']],
+  ['replaced', 'deks', ['cut over', 'delete the file', 'delete the record', 'delete the original', 'delete the row']],
+];
+
+const step = fc.constantFrom(...(Object.keys(STEPS) as Step[]));
+const steps = fc
+  .tuple(fc.array(step, { maxLength: 1 }), fc.array(step, { minLength: 2, maxLength: 5 }))
+  .map(([before, after]): readonly Step[] => [...before, 'cut over', ...after]);
+const life = fc.tuple(fc.constantFrom('moved', 'replaced'), fc.constantFrom('data', 'deks'), steps);
+const GENERATED: readonly Life[] = fc.sample(life, { seed: SEED, numRuns: sized(6, 150), unbiased: true });
+
+test.each([...PINNED, ...GENERATED])('a %s key, listed under %s: %j', async (key, list, played) => {
+  await new FileLife({ key, list }).play(played);
+});
