@@ -6,7 +6,7 @@
 
 import { hash } from 'node:crypto';
 import { isAbsolute } from 'node:path';
-import type { Cells, FileHistory } from '../device/built-in/file-states.ts';
+import type { Cells, CutOver, FileHistory } from '../device/built-in/file-states.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
@@ -57,7 +57,7 @@ export interface FileState {
 }
 
 /** The key under which a run has put a file: the serial number of its device, and its label or id. */
-export interface ResultKey {
+export interface ResultKey extends Pick<CutOver, 'originalAt'> {
   readonly serial: string;
   readonly name: string;
   /** The serial number of the device of the old key. */
@@ -84,8 +84,8 @@ export class ListedFiles {
   readonly #states = new Map<string, FileState>();
   /** Maps the path of a file to the key of its newest result. */
   readonly #resultKeys = new Map<string, ResultKey>();
-  /** Maps the path of a file to the SHA-256 of the result that its newest cut-over has put in place. */
-  readonly #digests = new Map<string, string | undefined>();
+  /** Maps the path of a file to the result that its newest cut-over has put in place. */
+  readonly #cutOvers = new Map<string, CutOver | undefined>();
   readonly #unconvertedRows = new Set<string>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
   #listedPaths: ReadonlySet<string> | undefined;
@@ -158,24 +158,29 @@ export class ListedFiles {
   }
 
   noteResult(path: string, key: ResultKey): void {
-    this.#resultKeys.set(path, key);
+    const { serial, name, from, originalAt = this.#resultKeys.get(path)?.originalAt } = key;
+    this.#resultKeys.set(path, { serial, name, from, originalAt });
   }
 
-  noteCutOver(path: string, digest: string | undefined): void {
-    this.#digests.set(path, digest);
+  noteCutOver(path: string, result: CutOver | undefined): void {
+    this.#cutOvers.set(path, result);
   }
 
   /** Says what runs have done with the files of this old device. A cut-over that was rolled back does not count. */
   historyOf(serial: string): Pick<FileHistory, 'cutOverFrom' | 'wasListedAs'> {
     return {
-      wasListedAs: (path, cells) => this.#unconvertedRows.has(rowMark(path, cells)),
+      wasListedAs: (path, cells) => this.wasListedAs(path, cells),
       cutOverFrom: (path, key) => {
         const result = this.#resultKeys.get(path);
         if (result?.from !== serial || this.placeOf(path) !== 'in-place') return undefined;
         const isNextRotation = result.serial === serial && result.name === key;
-        return isNextRotation ? undefined : { digest: this.#digests.get(path) };
+        return isNextRotation ? undefined : { originalAt: result.originalAt, ...this.#cutOvers.get(path) };
       },
     };
+  }
+
+  wasListedAs(path: string, cells: Cells): boolean {
+    return this.#unconvertedRows.has(rowMark(path, cells));
   }
 
   noteUnconverted(path: string, cells: Cells): void {

@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
+import type { CutOver } from '../device/built-in/file-states.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
@@ -173,8 +174,8 @@ class RunFacts {
   readonly #generating = new Set<number | null>();
   /** The items for whose successors the run has written a CSR. */
   readonly #requested = new Map<number | null, RequestOutputs>();
-  /** The SHA-256 of the result that the run has put in place for each item. */
-  readonly #committed = new Map<number | null, string>();
+  /** The result that the run has put in place for each item. */
+  readonly #committed = new Map<number | null, CutOver>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
   readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
@@ -348,8 +349,10 @@ class RunFacts {
       if (entry.kind === 'outcome' && entry.result === 'applied')
         this.#requested.set(entry.call.item, entry.outputs ?? {});
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('result-in-place') }))
-      if (entry.kind === 'outcome' && typeof entry.outputs?.digest === 'string')
-        this.#committed.set(entry.call.item, entry.outputs.digest);
+      if (entry.kind === 'outcome' && entry.outputs) {
+        const { digest, iv } = entry.outputs as CutOver;
+        this.#committed.set(entry.call.item, { digest, iv });
+      }
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -405,17 +408,18 @@ class RunFacts {
     const undone: FilePlace = isCommit ? 'ready' : 'old';
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
-    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
+    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row, ending);
     files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
   }
 
   /** The record beside the file names the key more exactly, but people can delete that record. */
-  #noteResult(path: string, { values, newKey }: FileRow): void {
+  #noteResult(path: string, { values, newKey, modified }: FileRow, ending: Ending): void {
+    const originalAt = ending === 'done' ? Math.min(Date.parse(modified), this.#plannedAt) : undefined;
     const target = this.#record.plan.devices.find(({ role }) => role === 'target');
     const from = this.#record.plan.devices.find(({ role }) => role === 'source')?.serial;
     const name = values.new_key ?? newKey ?? values.key;
     if (target !== undefined && name !== undefined)
-      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from });
+      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from, originalAt });
   }
 
   #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {

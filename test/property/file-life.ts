@@ -154,7 +154,7 @@ export class FileLife {
     const [, obstacle] = /(\S+) (?:is left from an earlier|already exists|waited to replace it)/.exec(screen) ?? [];
     const newIv = this.#ivFor('target');
     if (obstacle !== undefined) this.remove(obstacle);
-    else if (this.#writer === 'source' && screen.includes('delete its row in')) {
+    else if (this.#writer === 'source' && /delete its row in|with only the heading/.test(screen)) {
       this.remove(RECORD);
       this.unlist('target');
     } else if (screen.includes('write its IV and SHA-256') && newIv !== undefined)

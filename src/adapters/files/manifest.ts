@@ -45,7 +45,9 @@ export function changedManifest(
   changes: ReadonlyMap<number, Readonly<Record<string, string>>>,
 ): string {
   const changed = new Set([...changes.values()].flatMap(Object.keys));
-  const added = format === 'csv' ? ROW_COLUMNS.filter((name) => changed.has(name) && !columns.includes(name)) : [];
+  const own = new Set(rows.flatMap(({ others = {} }) => Object.keys(others)));
+  const needed = [...ROW_COLUMNS.filter((name) => changed.has(name)), ...own];
+  const added = format === 'csv' ? needed.filter((name) => !columns.includes(name)) : [];
   const lineOf = ({ text, values, others }: ManifestRow, index: number): string => {
     const cells = changes.get(index);
     if (cells === undefined) return text + separator.repeat(added.length);
@@ -57,7 +59,12 @@ export function changedManifest(
       .join(separator);
   };
   const lines = rows.flatMap((row, index) => [lineOf(row, index), ...(row.comments ?? [])]);
-  return [...(format === 'csv' ? [[heading, ...added].join(separator)] : []), ...comments, ...lines, ''].join('\n');
+  return [
+    ...(format === 'csv' ? [[heading, ...added.map((name) => csvCell(name, separator))].join(separator)] : []),
+    ...comments,
+    ...lines,
+    '',
+  ].join('\n');
 }
 
 const csvCell = (text: string, separator: string): string =>

@@ -7,7 +7,7 @@ import type { ObjectShape } from '../../schema/shape.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { ActingConnection } from '../kit/acting-device.ts';
 import type { Action } from '../kit/action.ts';
-import type { FileStates } from './file-states.ts';
+import type { FileHistory, FileStates } from './file-states.ts';
 
 export interface RetirementVerdict {
   readonly isReady: boolean;
@@ -26,6 +26,8 @@ export interface FileServices {
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
   /** Returns the folders with the certificates of the successors, for the old device with this serial number. */
   certificateFolders?(serial: string): readonly string[];
+  /** True if an earlier run has read these cells for the file, and has left it unconverted. */
+  readonly wasListedAs?: FileHistory['wasListedAs'] | undefined;
   /** Only a plan shares an owner between its steps. */
   readonly fileStates?: FileStates | undefined;
   /** Throws if the run has to stop. */

@@ -39,11 +39,20 @@ export interface StateQuestion {
   readonly history?: FileHistory | undefined;
 }
 
+/** A journal of an earlier release, or of a colleague's cut-over, can lack each of these. */
+export interface CutOver {
+  /** The SHA-256 and the IV of the result, in hex. */
+  readonly digest?: string | undefined;
+  readonly iv?: string | undefined;
+  /** A time at which the old file existed, and no result did, in milliseconds since the epoch. */
+  readonly originalAt?: number | undefined;
+}
+
 /** Shows a cut-over whose record is gone. */
 export interface FileHistory {
   readonly isDataKey: boolean;
-  /** Returns the cut-over from the key with this name. Earlier releases recorded no digest of its result. */
-  cutOverFrom(path: string, key: string): { readonly digest: string | undefined } | undefined;
+  /** Returns the cut-over from the key with this name. */
+  cutOverFrom(path: string, key: string): CutOver | undefined;
   /** True if a run has read these cells for the file, and has left it unconverted. */
   wasListedAs(path: string, cells: Cells): boolean;
   keysNamed(side: 'old' | 'new', name: string): Promise<readonly Locator[]>;

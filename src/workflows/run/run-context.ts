@@ -104,6 +104,7 @@ export class RunContext implements RunBasis {
       now: () => this.clock.now(),
     });
     this.targets = withBuiltIns(options.playbook.files, {
+      wasListedAs: (path, cells) => ledger.files.wasListedAs(path, cells),
       certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),
       devices: options.devices,
       writtenFiles: new WrittenFiles(journal, planned),

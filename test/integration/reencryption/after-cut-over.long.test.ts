@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCli } from '../../support/cli/built-cli.ts';
 import {
+  encryptFile,
   HEADING,
+  LISTED,
   MANIFEST,
   OLD_KEY,
   readFile,
@@ -70,11 +72,12 @@ test.each([[[]], [['files.csv.new']], [['.keyferry']]])(
   },
 );
 
-test('an original that was put back by hand is converted again', async () => {
+test('an original that was copied over its result is converted again once its new row is gone', async () => {
   const { fixture, content, read, remove, migrate } = await cutOver();
   remove('a.reencrypted.json');
-  renameSync(join(fixture.dir, 'a.original'), join(fixture.dir, 'a'));
-  expect(await migrate()).toMatch(/^exit 3: .*if it is still the old file, delete its row/);
+  fixture.write('a', readFile(fixture, 'a.original'));
+  remove('a.original');
+  expect(await migrate()).toMatch(/^exit 3: .*if it is under the old key, .*delete its row/);
   fixture.write('files.csv.new', HEADING);
   expect(await migrate()).toMatch(/^exit 0: .*can go/);
   expect(read()).toEqual(content);
@@ -126,4 +129,49 @@ test('a rewritten DEK that no device can try leaves the list', async () => {
   fixture.write('deks.csv', HEADING);
   await fixture.migrate(0, ...ALL);
   expect(readFile(fixture, 'deks.csv.new')).toEqual(rows);
+});
+
+test('an original that has got its name back is converted again at once', async () => {
+  const { fixture, content, read, remove, migrate } = await cutOver();
+  remove('a.reencrypted.json');
+  renameSync(join(fixture.dir, 'a.original'), join(fixture.dir, 'a'));
+  expect(await migrate()).toMatch(/^exit 0: .*can go/);
+  expect(read()).toEqual(content);
+});
+
+test('a file whose result was deleted is not taken for cut over, although its copy reads it', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 1);
+  const row = encryptFile(fixture, 'a.bin');
+  fixture.write(MANIFEST, HEADING + row);
+  fixture.describe(LISTED);
+  await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
+  const key = filesUnder(fixture).keys.get(OLD_KEY)?.old ?? '';
+  const cipher = createCipheriv('aes-256-cbc', key, Buffer.from(row.trim().slice(-32), 'hex'));
+  fixture.write('data/a.bin', Buffer.concat([cipher.update('readable '.repeat(50)), cipher.final()]));
+  rmSync(join(fixture.dir, 'data/a.bin.reencrypted'));
+  expect((await fixture.migrate(3, ...ALL)).runs).toEqual([]);
+});
+
+test('later waves keep all that an application has written into the new manifest', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 4, { isExportable: false });
+  const numbers = [1, 2, 3, 4];
+  const first = numbers.map((number) => encryptFile(fixture, `${number}`, `archive-000${number}`));
+  fixture.write(MANIFEST, HEADING + first.join(''));
+  fixture.write('keys.csv', 'label,wave\narchive-0001,1\narchive-0002,1\narchive-0003,2\narchive-0004,3\n');
+  fixture.describe(`keys: keys.csv\n${LISTED}`);
+  await fixture.migrate(0, '--wave', '1', ...ALL);
+
+  // File 1 is tidied and rewritten, file 2 gets a cell of the application, and file 4 is rewritten before its wave.
+  for (const name of ['1.original', '1.reencrypted.json']) rmSync(join(fixture.dir, 'data', name));
+  const [, , second] = String(readFile(fixture, `${MANIFEST}.new`)).split('\n');
+  const written = [encryptFile(fixture, '1'), encryptFile(fixture, '4', 'archive-0004')];
+  const lines = [...written, first[2]].map((row) => `${row?.trim()},\n`).join('');
+  fixture.write(`${MANIFEST}.new`, `${HEADING.trim()},owner\n${second},billing\n${lines}`);
+  utimesSync(join(fixture.dir, `${MANIFEST}.new`), 1, 1);
+  await fixture.migrate(0, '--wave', '2', ...ALL);
+  await fixture.migrate(3, '--wave', '3', ...ALL);
+  for (const cell of ['billing', ...written.map((row) => row.trim().slice(-32))])
+    expect(String(readFile(fixture, `${MANIFEST}.new`))).toContain(cell);
 });

@@ -58,13 +58,14 @@ export const writeManifest = fileAction({
 
 /** Returns the path of the manifest that describes the files: `file`, or `old` if no row has changed. */
 async function write(
-  { notice, devices }: FilesConnection,
+  connection: FilesConnection,
   old: string,
   file: string,
   earlier: ManifestFile | null,
 ): Promise<string> {
+  const { notice } = connection;
   const manifest = readManifest(old);
-  const { rows, changes, unproven } = await currentRows({ path: old, manifest }, earlier, devices);
+  const { rows, changes, unproven } = await currentRows({ path: old, manifest }, earlier, connection);
   if (changes.size === 0) {
     // A playbook may write the manifest in its own place.
     if (file !== old) await attempt(file, 'delete', () => rm(file, { force: true }));

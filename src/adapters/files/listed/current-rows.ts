@@ -3,8 +3,9 @@
  * old one or its result. After the commit, applications write files and people delete records. The new manifest of an
  * earlier commit may then be the only place that has an IV, so its rows are not dropped without a reason.
  */
+
 import { stat } from 'node:fs/promises';
-import type { OpenDevices } from '../../../device/built-in/connection.ts';
+import type { FileServices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
   type FileReading,
@@ -21,8 +22,11 @@ import type { Manifest } from '../manifest.ts';
 import { fileFailure } from '../reencryption.ts';
 import { isFile, isRewritten, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
 import { tryKeys } from './result-proof.ts';
+import { hasOtherMaterial } from './writer.ts';
 
 type Cells = ManifestRow['values'];
+
+type Run = Pick<FileServices, 'devices' | 'wasListedAs'>;
 
 export interface CurrentRows {
   /** The rows of the manifest, and after them those that only the earlier new manifest has. */
@@ -42,7 +46,7 @@ export interface ManifestFile {
 export async function currentRows(
   list: ManifestFile,
   earlier: ManifestFile | null,
-  devices: OpenDevices,
+  { devices, wasListedAs }: Run,
 ): Promise<CurrentRows> {
   const names = new FileNames();
   const pathOf = ({ values }: ManifestRow): string => listedPath(list.path, values.path ?? '', names);
@@ -53,7 +57,7 @@ export async function currentRows(
   const changes = new Map<number, Cells>();
   const unproven: string[] = [];
   const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
-    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices };
+    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices, wasListedAs };
     const cells = await cellsNow(file, () => unproven.push(row.path ?? path)).catch((cause: unknown) => {
       // An unreadable file keeps its earlier row, so that the IVs of the other files are still written.
       const error = fileFailure(path, cause);
@@ -69,7 +73,11 @@ export async function currentRows(
     const path = pathOf(row);
     unlisted.delete(path);
     await giveWay(index);
-    await look(index, path, row.values);
+    const cells = await look(index, path, row.values);
+    // From its cut-over on, applications keep their own columns of a row in the new manifest.
+    const before = earlierRows.get(path);
+    if (cells !== null && before?.others !== undefined && !wasListedAs?.(path, before.values))
+      rows[index] = { ...row, others: { ...row.others, ...before.others } };
   }
   for (const [path, { values, others }] of unlisted) {
     const index = rows.push({ place: '', values, others, problem: null, text: '' }) - 1;
@@ -78,25 +86,25 @@ export async function currentRows(
   return { rows, changes, unproven };
 }
 
-interface ListedFile {
+interface ListedFile extends Run {
   readonly path: string;
   readonly row: Cells;
   /** The row of the file in the earlier new manifest. */
   readonly earlier: Cells | undefined;
   /** When the two manifests were last written, in milliseconds since the epoch. */
   readonly times: Readonly<Record<'list' | 'earlier', number>>;
-  readonly devices: OpenDevices;
 }
+
+/** True if the earlier new manifest only repeats the row of an unconverted file, perhaps before a correction. */
+const isCopiedRow = ({ path, earlier, wasListedAs }: ListedFile): boolean =>
+  earlier === undefined || wasListedAs?.(path, earlier) === true;
 
 /** Returns null if the row is right as it is. */
 async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells | null> {
   const { path, row, times } = file;
   const record = readRecord(path);
   if (record === null) {
-    // The application has written a file that was never replaced, and somebody has corrected its row since.
-    const modified = Number((await statIfThere(path))?.mtimeMs ?? 0);
-    const isCorrected = Math.min(times.list, modified) > times.earlier;
-    if (isCorrected && (await statIfThere(originalPath(path))) === null) return null;
+    if (isCopiedRow(file)) return null;
     const cells = earlierCells(file);
     // Either somebody has deleted the record after the commit, or has corrected the row.
     if (cells !== null && times.list > times.earlier) onUnproven();
@@ -110,7 +118,9 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
   // The row may belong to the earlier migration, whose result is the old file of the later one.
   if (isOriginal && record.earlier !== undefined)
     return oldCells(row, record) ?? newCells(row, { result: record.original });
-  if (committed === undefined || isOriginal) return oldCells(row, record);
+  if (isOriginal) return oldCells(row, record);
+  if (committed === undefined)
+    return isCopiedRow(file) || hasIv(file.earlier ?? {}, record.result) ? oldCells(row, record) : earlierCells(file);
   return await rewrittenCells(file, committed, onUnproven);
 }
 
@@ -120,18 +130,20 @@ async function rewrittenCells(
   record: ReencryptionRecord,
   onUnproven: () => void,
 ): Promise<Cells | null> {
-  const { path, row, earlier, times, devices } = file;
+  const { path, row, earlier, devices } = file;
   const { original, result } = record;
   const isEdited = (cells: Cells | undefined): boolean =>
     cells !== undefined &&
     ((result.isIvInFront !== true && cells.iv !== undefined && !hasIv(cells, original) && !hasIv(cells, result)) ||
+      (cells.aad !== undefined && ![original.aad, result.aad].includes(cells.aad.toLowerCase())) ||
       (!isNameOf(cells.key, original) && !isNameOf(cells.key, result)));
-  // Only the application knows an IV that it has chosen itself.
-  const edited = (times.list > times.earlier ? [row, earlier] : [earlier, row]).find(isEdited);
+  // Only the application knows an IV that it has chosen itself. Its cells in the old manifest stay there in any case.
+  const edited = [earlier, row].find(isEdited);
   if (edited !== undefined) return edited === row ? null : earlierCells(file);
   const reading = await tryKeys(path, record, devices);
   const wasCommitted = (await statIfThere(originalPath(path))) !== null || hasIv(earlier ?? row, result);
-  if (reading === null && !wasCommitted) return null;
+  // Under a moved key, both keys read a file whose result was deleted before its cut-over.
+  if (!wasCommitted && (reading === null || hasOtherMaterial(record) === false)) return null;
   if (reading === null) onUnproven();
   const cells = reading?.key === 'old' ? oldCells(row, record) : newCells(row, record);
   // The digest of the manifest belongs to the content from before.
@@ -148,8 +160,10 @@ export function isBehind(file: FileReading, row: Cells, newRow: Cells | undefine
   const { state, record } = file.current;
   if (record === null) return false;
   const { original, result } = record;
-  if (isRewritten(file))
-    return !hasIv(row, original) && newRow !== undefined && hasIv(newRow, result) && !hasIv(row, result);
+  if (isRewritten(file) && !hasIv(row, result)) {
+    const isRowEdited = !hasIv(row, original);
+    return newRow === undefined ? !isRowEdited : isRowEdited && hasIv(newRow, result);
+  }
   if (state !== 'committed') return false;
   // People may have put the new manifest in the place of the old one.
   const cells = newRow ?? row;

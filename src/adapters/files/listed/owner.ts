@@ -78,6 +78,7 @@ export class ListedFileOwner implements FileStates {
       manifest,
       rows: cells === undefined ? this.rowsOf(file.path, manifest) : [{ values: cells, problem: null }],
       newRows: this.#newRowsOf(file.path, manifest),
+      hasNewManifest: manifest !== null && this.manifestAt(`${manifest}.new`)?.isReadable === true,
       hasMovedOn: record !== null && key !== undefined && isFormerKey(record, key),
     };
     const objection = await objectionTo(seen, question);

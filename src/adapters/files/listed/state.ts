@@ -10,15 +10,17 @@ export interface Observation {
   readonly rows: readonly ListedRow[];
   /** The rows of the file in the manifest that the cut-over writes. */
   readonly newRows: readonly ListedRow[];
+  /** False if that manifest is missing or cannot be read. */
+  readonly hasNewManifest: boolean;
   /** True if the file has left the old key, and a later migration has converted it again. */
   readonly hasMovedOn: boolean;
 }
 
 /**
  * Says who has written a file that was cut over, and that no record describes. `cut-over`: a journal has its digest.
- * `untried`: the new device cannot try its key on this file.
+ * `untried`: the new device cannot try its key on this file. `two-rows`: the old key has, but its IV is in doubt.
  */
-export type Writer = 'old-key' | 'new-key' | 'cut-over' | 'untried' | 'unknown';
+export type Writer = 'old-key' | 'new-key' | 'cut-over' | 'untried' | 'two-rows' | 'unknown';
 
 export interface Proofs {
   readonly objection: string | null;
@@ -42,6 +44,7 @@ export function stateFrom(seen: Observation, { objection, writer }: Proofs): Fil
   }
   if (writer === null) return { name: 'unconverted', objection };
   if (writer === 'old-key') return { name: 'old-again', objection };
+  if (writer === 'two-rows') return inDoubt(withTwoRows(seen));
   if (current.record === null) return inDoubt(withoutRecord(seen, writer));
   if (hasResult) return inDoubt(withSecondResult(path));
   return writer === 'new-key' ? { name: 'rewritten', objection } : inDoubt(withoutProof(seen, writer));
@@ -52,12 +55,24 @@ const OFF_THE_LIST = 'test the file with its application and take it off the lis
 const newManifestOf = ({ manifest }: Observation): string =>
   manifest === null ? 'the new manifest' : `${manifest}.new`;
 
+function withoutNewRow(seen: Observation): string {
+  const list = newManifestOf(seen);
+  return seen.hasNewManifest ? `delete its row in ${list}` : `create ${list} with only the heading`;
+}
+
+function withTwoRows(seen: Observation): string {
+  return (
+    `it has been written, and ${newManifestOf(seen)} gives it another key or IV than its row; ` +
+    `a conversion goes by its row, so write the right values there, and ${withoutNewRow(seen)}`
+  );
+}
+
 function withoutRecord(seen: Observation, writer: Writer): string {
   const ifNew = `restore ${recordPath(seen.file.path)}, or ${OFF_THE_LIST}`;
   if (writer === 'cut-over') return `a cut-over has already converted it, but its record is missing; ${ifNew}`;
   return (
-    'it seems to have been cut over, its record is missing, and a second conversion would damage it; ' +
-    `if it is under the new key, ${ifNew}; if it is still the old file, delete its row in ${newManifestOf(seen)}`
+    'it seems to have been cut over or rewritten, its record is missing, and a conversion could damage it; ' +
+    `if it is under the new key, ${ifNew}; if it is under the old key, correct its row, and ${withoutNewRow(seen)}`
   );
 }
 
@@ -76,6 +91,6 @@ function withoutProof(seen: Observation, writer: Writer): string {
       : `write its IV and SHA-256 into ${list}, or ${OFF_THE_LIST}`;
   return (
     `it has changed since its commit, and nothing proves that the new key reads it; ${ifNew}; ` +
-    `if the old device has written it, correct its row, move ${recordPath(seen.file.path)} away, and delete its row in ${list}`
+    `if the old device has written it, correct its row, move ${recordPath(seen.file.path)} away, and ${withoutNewRow(seen)}`
   );
 }

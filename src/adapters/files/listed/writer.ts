@@ -2,13 +2,13 @@
  * Finds out which key has written a file after its cut-over. Applications rewrite such files, and people delete their
  * records. A conversion by the old row could then destroy content without an error, so "old" needs a proof.
  */
-import type { Encryption, ReencryptionRecord } from '../../../device/built-in/file-record.ts';
-import type { Cells, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
+import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import type { Cells, CutOver, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { formOf } from './file-form.ts';
 import { isFile } from './reencrypted-file.ts';
-import { isCertain, type Outcome, tryKey } from './result-proof.ts';
+import { type Outcome, tryKey } from './result-proof.ts';
 import type { Observation, Writer } from './state.ts';
 
 const cellsIn = (rows: readonly ListedRow[]): Cells | undefined =>
@@ -21,7 +21,22 @@ export async function writerOf(seen: Observation, question: StateQuestion): Prom
   if (state !== 'none' || !isThere || isOriginal || seen.hasMovedOn) return null;
   if (record === null) return question.history ? await withoutRecord(seen, question, question.history) : null;
   const isBeforeCutOver = hasResult && record.replaces === undefined;
-  return isBeforeCutOver ? null : await withRecord(seen, question, record);
+  if (!isBeforeCutOver) return await withRecord(seen, question, record);
+  const isUnclear =
+    hasRivalRow(seen, question, record) && !(await failsIfWrong(seen.file.path, cellsIn(seen.rows) ?? {}));
+  return isUnclear ? 'two-rows' : null;
+}
+
+const ivIn = (cells: Cells | undefined): string => cells?.iv?.toLowerCase() ?? '';
+
+/** True if an application has written another key or IV into the new manifest, which a conversion would erase. */
+function hasRivalRow(seen: Observation, { history }: StateQuestion, record: ReencryptionRecord): boolean {
+  const [row, newRow] = [cellsIn(seen.rows), cellsIn(seen.newRows)];
+  if (newRow === undefined || history?.wasListedAs(seen.file.path, newRow)) return false;
+  if (newRow.key === row?.key && ivIn(newRow) === ivIn(row)) return false;
+  const isRecorded = (version: Encryption): boolean =>
+    isNameOf(newRow.key, version) && (version.isIvInFront === true || ivIn(newRow) === version.iv);
+  return !isRecorded(record.original) && !isRecorded(record.result);
 }
 
 async function withRecord(seen: Observation, question: StateQuestion, record: ReencryptionRecord): Promise<Writer> {
@@ -32,48 +47,78 @@ async function withRecord(seen: Observation, question: StateQuestion, record: Re
     return (await tryKey(seen.file.path, { encryption, record, devices, sha256 })).outcome;
   };
 
-  // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
   const row = cellsIn(seen.rows);
+  const tryOldKey = (): Promise<Outcome> => attempt({ ...record.original, key }, row);
+  // A key that both devices have decrypts all but the first block under any IV, so only a digest shows which is right.
+  const isReplaced = hasOtherMaterial(record);
+  const mayBeEither = isReplaced === false && record.result.isIvInFront !== true;
+  const hasOtherIv = ivIn(row) !== (ivIn(cellsIn(seen.newRows)) || record.result.iv);
+  if (mayBeEither && hasOtherIv && row?.sha256 && (await tryOldKey()) === 'proven') return 'old-key';
+
+  // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
   const withNewKey: Outcome[] = [];
   for (const cells of new Set([undefined, cellsIn(seen.newRows), row])) {
     const outcome = await attempt(record.result, cells);
-    if (isCertain(outcome)) return 'new-key';
+    if (outcome === 'proven' || (outcome === 'readable' && (!mayBeEither || showsCutOver(seen, record))))
+      return 'new-key';
     withNewKey.push(outcome);
   }
 
-  const withOldKey = await attempt({ ...record.original, key }, row);
+  const withOldKey = await tryOldKey();
   if (withOldKey === 'proven') return 'old-key';
-  // A key that both devices have decrypts all but the first block under any IV.
-  const isRefused = withNewKey.includes('refused') && !withNewKey.includes('random');
-  const isReplaced = hasOtherMaterial(record) ?? isRefused;
-  if (isReplaced && (withOldKey === 'readable' || (withOldKey === 'random' && isRefused))) return 'old-key';
+  if (withOldKey === 'readable' && (isReplaced ?? withNewKey.some((each) => each !== 'untried')))
+    return hasRivalRow(seen, question, record) ? 'two-rows' : 'old-key';
   return record.isDataKey === true && withNewKey.every((each) => each === 'untried') ? 'untried' : 'unknown';
 }
 
+/** A result is also missing if somebody has deleted it before its cut-over. */
+function showsCutOver({ file, rows, newRows }: Observation, { original, result }: ReencryptionRecord): boolean {
+  const newRow = cellsIn(newRows);
+  return (
+    file.hasOriginal || ivIn(cellsIn(rows)) === result.iv || (newRow !== undefined && ivIn(newRow) !== original.iv)
+  );
+}
+
 /** Returns undefined if the record has no two fingerprints that can be compared. */
-function hasOtherMaterial({ oldKey, newKey }: ReencryptionRecord): boolean | undefined {
+export function hasOtherMaterial({ oldKey, newKey }: ReencryptionRecord): boolean | undefined {
   if (!oldKey || !newKey || oldKey.method !== newKey.method || oldKey.salt !== newKey.salt) return undefined;
   return oldKey.value !== newKey.value;
 }
 
-async function withoutRecord(
-  { file: { path }, rows, newRows }: Observation,
-  { devices }: StateQuestion,
-  history: FileHistory,
-): Promise<Writer | null> {
-  const [row, newRow] = [cellsIn(rows), newRows.at(-1)?.values];
+async function withoutRecord(seen: Observation, question: StateQuestion, history: FileHistory): Promise<Writer | null> {
+  const { path } = seen.file;
+  const row = cellsIn(seen.rows);
   if (row === undefined) return null;
   const cutOver = history.cutOverFrom(path, row.key ?? '');
   if (cutOver?.digest !== undefined && (await hasContent(path, cutOver.digest))) return 'cut-over';
-  // People who have put the old file back by hand say so by removing both its record and its new row.
+  // People say that a file is old by removing both its record and its new row. A lost manifest says nothing.
+  const newRow = seen.hasNewManifest ? seen.newRows.at(-1)?.values : cutOver && { ...row, iv: cutOver.iv ?? '' };
   if (newRow === undefined) return null;
   // The new manifest also repeats the rows of unconverted files, and people may have corrected those since.
   if (cutOver === undefined && (isSameEncryption(row, newRow, history) || history.wasListedAs(path, newRow)))
     return null;
   if (await failsIfWrong(path, row)) return null;
-  // A data key looks random under every key.
-  if (history.isDataKey) return 'unknown';
 
+  const isEdited = cutOver === undefined ? history.wasListedAs(path, row) : ivIn(newRow) !== cutOver.iv;
+  if (isEdited) return 'unknown';
+  if (cutOver !== undefined && (await isPutBack(path, cutOver))) return 'old-key';
+  // A data key looks random under every key.
+  return history.isDataKey ? 'unknown' : await byTrial(path, { row, newRow }, question, history);
+}
+
+/** True if a person has renamed `NAME.original` back. All later versions were created after that file. */
+async function isPutBack(path: string, { originalAt }: CutOver): Promise<boolean> {
+  const createdAt = Number((await statIfThere(path))?.birthtimeMs);
+  return createdAt > 0 && originalAt !== undefined && createdAt <= originalAt;
+}
+
+/** If the key of the new row provably does not read the file, a conversion makes nothing unreadable. */
+async function byTrial(
+  path: string,
+  { row, newRow }: Readonly<Record<'row' | 'newRow', Cells>>,
+  { devices }: StateQuestion,
+  history: FileHistory,
+): Promise<Writer> {
   const attempt = async (side: 'old' | 'new', cells: Cells): Promise<Outcome> => {
     const { key: name = '', algorithm = '', iv = '', aad = '' } = cells;
     const [key, rival] = await history.keysNamed(side, name);
