@@ -1,7 +1,3 @@
-/**
- * Says which facts the steps of a stored plan establish. Plans of earlier releases do not record them, so this file
- * converts their steps. No other file may recognise a step by the name of its action.
- */
 import type { Fact } from '../device/action-spec.ts';
 import type { PlanHead, PlanStepLine } from './model.ts';
 
@@ -73,4 +69,15 @@ const ALL_USES = ['encrypt', 'decrypt', 'sign', 'verify', 'wrap', 'unwrap', 'der
 
 interface EarlierStep {
   readonly with?: { readonly attributes?: object; readonly 'allow-lost'?: unknown } | null;
+}
+
+const FOLDER_FACTS = ['packed', 'object-packed', 'receipt'] as const;
+
+/**
+ * True if the run writes into a handover or a backup. Such a run belongs to one state directory, which lists and signs
+ * only the files that it remembers. Nobody can unpack a file that is in no list.
+ */
+export function writesIntoFolder({ each, afterEach = [] }: Pick<PlanHead, 'each' | 'afterEach'>): boolean {
+  const steps = FOLDER_FACTS.flatMap((fact) => factLines([...each, ...afterEach], fact));
+  return steps.some(({ effect }) => effect !== 'read');
 }

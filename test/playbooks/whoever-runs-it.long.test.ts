@@ -132,6 +132,10 @@ test.each(ALL.filter(([, run]) => sized(IN_CI.includes(run), true)))(
     expect(code, stderr).toBe(0);
     const part = WITH_LISTS.test(playbook) ? /takes no part/ : /no more work/;
     expect(worker.output).toMatch(document.each === undefined ? /^$/ : part);
+    if (WITH_LISTS.test(playbook) && document.each !== undefined) {
+      const elsewhere = await fixture.keyferry('resume', 'latest', '--home', folderOfTest(), ...journal);
+      expect(elsewhere.stderr).toContain('only the computer that has started it');
+    }
     // The wrapping key of a key file exists only in the memory of the owner.
     expect(worker.output.includes('left to the owner')).toBe(prepare === FROM_KEY_FILE.prepare);
 

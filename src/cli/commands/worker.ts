@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ERROR_CODES } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { fetchSharedRuns } from '../../journal/run-store.ts';
-import { factLines } from '../../plan-model/facts.ts';
+import { writesIntoFolder } from '../../plan-model/facts.ts';
 import { packageVersion } from '../../session/package-files.ts';
 import { readDevicesFile } from '../../session/project/read-devices.ts';
 import { recordOf } from '../../session/project/read-run.ts';
@@ -113,15 +113,8 @@ function requireSameVersion({ run, version, sessions }: RunRecord): void {
   });
 }
 
-const FOLDER_FACTS = ['packed', 'object-packed', 'receipt'] as const;
-
-/**
- * Throws `usage` if the run writes into a handover or a backup. A machine lists and signs only the files that its own
- * state directory remembers, and nobody can unpack a file that is in no list.
- */
-function requireNoFolder({ run, plan: { each, afterEach = [] } }: RunRecord): void {
-  const steps = FOLDER_FACTS.flatMap((fact) => factLines([...each, ...afterEach], fact));
-  if (steps.every(({ effect }) => effect === 'read')) return;
+function requireNoFolder({ run, plan }: RunRecord): void {
+  if (!writesIntoFolder(plan)) return;
   throw new KeyferryError(
     'usage',
     `Run ${run} writes into a handover or a backup, whose files one machine must list, so this worker takes no part in it.`,

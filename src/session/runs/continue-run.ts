@@ -9,11 +9,14 @@ import { claimsSince } from '../../journal/device-claims.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { openRunStore } from '../../journal/run-store.ts';
+import { sharedFile } from '../../journal/shared-file.ts';
 import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
+import { writesIntoFolder } from '../../plan-model/facts.ts';
 import { migrationOf, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { devicesToUndo } from '../../plan-model/work.ts';
+import { openHome } from '../../storage/home.ts';
 import { type ResumeOptions, type RunResult, resumeRun } from '../../workflows/engine.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { packageVersion } from '../package-files.ts';
@@ -58,7 +61,8 @@ export async function continueRun(
 ): Promise<RunResult> {
   // Only a run that moves keys or rolls them back locks its target devices. A run that only cleans up can work while
   // another run moves keys.
-  const { counts, isRollback } = await recordOf(options.home, run);
+  const { counts, isRollback, plan } = await recordOf(options.home, run);
+  if (mode !== 'cancel' && !isRollback && writesIntoFolder(plan)) await requireOwnRun(options.home, run);
   const isMoving = mode === 'retry' || (mode === 'resume' && (counts.pending > 0 || isRollback));
   const states: readonly ItemState[] = mode === 'retry' ? ['pending', 'failed', 'needs-attention'] : ['pending'];
   const take = {
@@ -77,6 +81,18 @@ export async function continueRun(
       : { isTaken: takenItems(options.home, ready) };
     return await follow((observer) => resumeRun({ ...ready, ...later, observer, wait, isWorker, mode }));
   });
+}
+
+async function requireOwnRun(home: string, run: string): Promise<void> {
+  // The copy of a run from the database has no owner on this computer.
+  if (sharedFile(await (await openHome(home)).runDir(run))?.owner !== '') return;
+  throw new KeyferryError(
+    'usage',
+    `Run ${run} writes into a handover or a backup, and only the computer that has started it can list its files; nothing was done.`,
+    {
+      hint: `Continue it there. If that computer is lost, run "keyferry cancel ${run}", and begin again in a new folder.`,
+    },
+  );
 }
 
 /** Everything that the engine needs to continue the run, except for the observer and the mode. */
