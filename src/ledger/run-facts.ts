@@ -16,7 +16,7 @@ import { isKeyRef, isObjectClass, type KeyRecord, type Locator, locatorName, ren
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
-import { factLines, namedDifferences } from '../plan-model/facts.ts';
+import { factLines, namedDifferences, onlyCompletesCopy } from '../plan-model/facts.ts';
 import { listedHashIn } from '../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
 import { rewritesRequests } from '../plan-model/rewriting.ts';
@@ -55,6 +55,15 @@ export async function addRun(ledger: Ledger, record: RecordedRun, moved: MovedMa
   const facts = new RunFacts(ledger, record, moved);
   for await (const stored of record.items()) facts.addItem(stored);
   facts.finish();
+}
+
+/** True if the item is rolled back, but its copy is from an earlier run and is still there. */
+export function hasKeptItsCopy({ plan, entries }: Pick<RecordedRun, 'plan' | 'entries'>, stored: StoredItem): boolean {
+  if (stored.state !== 'rolled-back') return false;
+  const called: string[] = [];
+  for (const { entry } of entries({ kinds: ['intent'], scopes: ['each'], item: stored.item.index }))
+    if (entry.kind === 'intent') called.push(entry.call.step);
+  return onlyCompletesCopy(plan.each, called);
 }
 
 /** Adds only what a run says about folders and their key pairs, without reading most of its items. */
@@ -447,6 +456,7 @@ class RunFacts {
       this.#addRequest(entry, stored);
       return;
     }
+    if (entry.arrivals.length > 0 && hasKeptItsCopy(this.#record, stored)) return;
     if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
     this.#addArrival(item);
     this.#addFiles(item);

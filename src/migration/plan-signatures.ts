@@ -26,6 +26,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { DAY_MS } from '../gate/waiting-time.ts';
 import { type MigrationPlan, sizeOf } from '../plan-model/migration-plan.ts';
+import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import type { PlanApprovalDocument } from '../report/documents.ts';
 import { stageInWords } from '../report/migration-plan-lines.ts';
@@ -157,7 +158,8 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const working = stages.flatMap((stage) => {
     const { head: own } = stage.plan;
     const size = sizeOf(stage);
-    return size === 0 ? [] : { stage, own, text: `${quantity(size, nounOf(own))} will ${verbsOf(own).will}` };
+    const will = onlyWritesRequests(stage) ? GET_NEW_CSR : verbsOf(own).will;
+    return size === 0 ? [] : { stage, own, text: `${quantity(size, nounOf(own))} will ${will}` };
   });
   const action = ascii(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`);
   const playbook = ascii(working.map(({ own }) => own.playbook).join(', ')) || 'none';

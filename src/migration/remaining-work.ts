@@ -125,6 +125,9 @@ function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObj
   const jobs: string[] = [];
   if (left.some((each) => 'key' in each) && !isKind(to, 'key-generator')) jobs.push('replaces keys');
   if (left.some((each) => 'other' in each) && !canCopyObjects(from, to)) jobs.push('copies other objects');
+  const hasSecretKey = left.some((each) => 'key' in each && each.key.locator.class === 'secret');
+  if (hasSecretKey && isKind(from, 'vault') && isKind(to, 'kms'))
+    jobs.push('moves AES and HMAC keys, so migrate those to an HSM first');
   return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
 }
 

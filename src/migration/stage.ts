@@ -15,6 +15,7 @@ import { lastingEffectLines } from '../plan-model/effects.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { hasOwnPlaybook, itemName, newNameOf, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
+import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
@@ -89,8 +90,6 @@ export const givenInputs = ({
   ...inputsOf(migration),
   ...options.input,
 });
-
-const onlyWritesRequests = ({ input }: Pick<Stage, 'input'>): boolean => input?.rewrite_csr === 'true';
 
 async function optionsFor(work: Work, { name, playbook, input, pinned, device = work.migration.to }: Stage) {
   const { migration, options } = work;
@@ -272,7 +271,7 @@ export function stageDocument(
     playbook: head.playbook,
     ...(device === undefined ? {} : { device }),
     noun,
-    will: onlyWritesRequests({ input }) ? 'get a new CSR' : workOf(head).verbs.will,
+    will: onlyWritesRequests({ input }) ? GET_NEW_CSR : workOf(head).verbs.will,
     summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
     renamed: items.filter((item) => item.action === 'move' && newNameOf(item, described)).length,
     effects: lastingEffectLines(head.effects),

@@ -81,3 +81,14 @@ export function writesIntoFolder({ each, afterEach = [] }: Pick<PlanHead, 'each'
   const steps = FOLDER_FACTS.flatMap((fact) => factLines([...each, ...afterEach], fact));
   return steps.some(({ effect }) => effect !== 'read');
 }
+
+/**
+ * True if the calls for an item have only added something to a copy that was there already, such as its certificates.
+ * Their rollback leaves that copy. `called` has the ids of the steps that have changed a device.
+ */
+export function onlyCompletesCopy(each: PlanHead['each'], called: readonly string[]): boolean {
+  const copying = factLines(each, 'copy');
+  if (copying.length === 0 || copying.some(({ id }) => called.includes(id))) return false;
+  const later = each.slice(each.findLastIndex((line) => copying.includes(line)) + 1);
+  return later.some(({ id }) => called.includes(id));
+}

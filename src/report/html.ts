@@ -158,7 +158,7 @@ function sentence(record: RunRecord): string {
     if (undoes === 'usage')
       return `The run was rolled back: ${keys(counts.rolledBack ?? 0)} can be used again as before${stay === 0 ? '' : `, and ${keys(stay)} cannot`}.`;
     const fate = record.leftovers.some(isEnding) ? 'deleted or scheduled for deletion' : 'deleted';
-    return `The run was rolled back: the copies of ${keys(counts.rolledBack ?? 0)} were ${fate}${left}.`;
+    return `The run was rolled back: the objects that it had created for ${keys(counts.rolledBack ?? 0)} were ${fate}${left}.`;
   }
   const total = keys(counts.total, noun);
   const successors =

@@ -3,11 +3,13 @@
  * a key has an item of its own, so that it hides neither the copy nor its proof. The items say only how runs have
  * ended. The ledger says what that proves.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { ByName } from '../keys/by-name.ts';
 import { compactLocator, sharedText } from '../keys/compact-record.ts';
 import type { Locator } from '../keys/key-record.ts';
+import { hasKeptItsCopy } from '../ledger/run-facts.ts';
 import { compactItem } from '../plan-model/digest.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { shownOutcome, workOf } from '../plan-model/work.ts';
@@ -41,7 +43,7 @@ export class LatestItems {
   readonly #indexes = new Map<string, Index>();
 
   /** Runs must be added from the oldest to the newest. */
-  async add({ run, plan, items }: RunRecord): Promise<void> {
+  async add({ run, plan, items, entries }: RunRecord): Promise<void> {
     // A trial changes nothing, and the items of a rotation stay as they are.
     const { kind } = workOf(plan);
     if (kind === 'try' || kind === 'rotate') return;
@@ -55,6 +57,7 @@ export class LatestItems {
       const { source } = stored.item;
       const earlier = source.kind === 'key' ? index.keys.get(source.record.locator) : index.files.get(source.path);
       if (!saysMore(stored, earlier?.stored) && !hasOtherSuccessor({ stored, plan }, earlier)) continue;
+      if (earlier !== undefined && hasKeptItsCopy({ plan, entries }, stored)) continue;
       previous = withSharedParts(stored, previous);
       const { wave, owner } = listed(source.kind === 'key' ? source : {});
       const latest = { run, plan, word, stored: previous, wave: sharedText(wave), owner: sharedText(owner) };

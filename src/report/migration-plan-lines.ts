@@ -17,6 +17,7 @@ import {
   sizeOf,
 } from '../plan-model/migration-plan.ts';
 import { hasOwnPlaybook, newNameOf, type PlanItem } from '../plan-model/model.ts';
+import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
 import { isConverting, isReplacing } from '../playbook/stages.ts';
 import { labelOf, withoutOwnName } from './page.ts';
@@ -44,6 +45,8 @@ interface Words {
 }
 
 function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: MigrationPlan['head']): Words {
+  if (onlyWritesRequests({ input }))
+    return { all: `will ${GET_NEW_CSR} for the successor on ${to}. No key is generated.`, one: 'gets a new CSR' };
   const successor = `cannot leave ${from}. Each gets a successor on ${to}, which is a new and different key.`;
   const known: Readonly<Partial<Record<string, Words>>> = {
     escrow: {

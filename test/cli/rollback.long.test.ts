@@ -54,7 +54,7 @@ describe('keyferry rollback', () => {
     });
     expect(await made.keys('cluster')).toEqual([]);
     const page = await runCli(['report', '--format', 'html'], { cwd: made.dir });
-    expect(page.stdout).toContain('The run was rolled back: the copies of 2 keys were deleted.');
+    expect(page.stdout).toContain('The run was rolled back: the objects that it had created for 2 keys were deleted.');
     const again = await runCli(['rollback', run, '--yes'], { cwd: made.dir });
     expect(again).toMatchObject({ code: 0, stdout: expect.stringContaining('nothing to roll back') });
     const retry = await runCli(['retry', run, '--yes'], { cwd: made.dir });

@@ -36,6 +36,10 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
   const algorithm = String(args.algorithm ?? '');
+  if (/^(rsa-|aes-kw)/.test(algorithm))
+    return [
+      block(`${algorithm} encrypts data keys, so list the file under deks in the migration, or use rewrap-data-keys`),
+    ];
   if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
   const source = await versionUnder(path, oldKey, context);
   const size = Number((await statIfThere(source))?.size ?? 0);

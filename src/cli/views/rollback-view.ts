@@ -61,8 +61,11 @@ class Tally {
   isScheduled = false;
   /** The number of `keys` for which only a statement is withdrawn. */
   statements = 0;
+  /** The number of `keys` whose copies are from an earlier run. */
+  additions = 0;
 
-  add({ index, stays, isScheduled, isStatement }: RollbackItem): void {
+  add({ index, stays, isScheduled, isStatement, isAddition }: RollbackItem): void {
+    if (isAddition && stays === null) this.additions += 1;
     if (isStatement && stays === null) this.statements += 1;
     if (isScheduled) this.isScheduled = true;
     if (stays !== null) this.staying += 1;
@@ -120,14 +123,19 @@ async function showText(
     if (stays !== null && staying.length < limit)
       staying.push([label, paintedCell(item.isStatement ? 'stays' : stayed, styles.yellow), screen.withOptions(stays)]);
     if (stays === null && leaving.length < limit)
-      leaving.push([label, paintedCell(undone, isDeleted ? styles.red : styles.green), what]);
+      leaving.push([
+        label,
+        paintedCell(item.isAddition ? 'stays, but loses' : undone, isDeleted ? styles.red : styles.green),
+        what,
+      ]);
   }
   const columns = [LABEL, { title: heading }, { title: 'REASON, OR OBJECTS', wraps: true }];
   await showTable(screen, columns, [...staying, ...leaving]);
   const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
   if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
   await screen.result(`${SUMMARIES[kind](tally, noun)}  ${styles.dim(`run ${run}`)}`);
-  if (tally.keys.length > 0 && kind === 'copies') await screen.result(IN_USE.map(styles.yellow).join('\n'));
+  if (tally.keys.length > tally.additions && kind === 'copies')
+    await screen.result(IN_USE.map(styles.yellow).join('\n'));
   return tally;
 }
 
@@ -141,12 +149,18 @@ function restoredSummary({ keys, staying, statements }: Tally): string {
   ].join(' ');
 }
 
-function summary({ keys, staying, isScheduled }: Tally, noun: string): string {
+function summary({ keys, staying, isScheduled, additions }: Tally, noun: string): string {
   if (keys.length + staying === 0) return 'Nothing that this run created is left, so there is nothing to roll back.';
   const left = staying === 0 ? '' : ` ${quantity(staying, `${noun} stays`, `${noun}s stay`)} on the target.`;
   if (keys.length === 0) return `Nothing will be deleted.${left}`;
   const { undone } = isScheduled ? SCHEDULED : KINDS.copies;
-  return `The copies of ${quantity(keys.length, noun)} ${undone}.${left} The source ${noun}s are not changed.`;
+  const sentences: string[] = [];
+  if (keys.length > additions) sentences.push(`The copies of ${quantity(keys.length - additions, noun)} ${undone}.`);
+  if (additions > 0)
+    sentences.push(
+      `The copies of ${quantity(additions, noun)} are from an earlier run, and lose only what this run has added.`,
+    );
+  return `${sentences.join(' ')}${left} The source ${noun}s are not changed.`;
 }
 
 function resultsSummary({ keys, staying }: Tally): string {

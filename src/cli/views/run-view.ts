@@ -5,6 +5,7 @@ import { missedCount } from '../../plan/selection/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { isEscrow, stageOf } from '../../plan-model/model.ts';
+import { rewritesRequests } from '../../plan-model/rewriting.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
 import { summaryJson } from '../../report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
@@ -125,7 +126,8 @@ export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>,
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;
   const parts = rolledBack > 0 ? [`${count(rolledBack)} rolled back`] : [];
-  if (replaced > 0)
+  if (replaced > 0 && rewritesRequests(plan)) parts.push(`${quantity(replaced, 'key pair')} with a new CSR`);
+  else if (replaced > 0)
     parts.push(quantity(replaced, stageOf(plan) === 'replace-pairs' ? 'replaced key pair' : 'replaced key'));
   if (parts.length === 0 || counts.migrated > 0) parts.push(finishedText(counts.migrated, plan));
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);

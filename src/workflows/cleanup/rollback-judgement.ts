@@ -13,6 +13,7 @@ import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/k
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { isTemplateKnown, namedSteps, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { isKept } from '../../plan/steps/routes.ts';
+import { onlyCompletesCopy } from '../../plan-model/facts.ts';
 import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
@@ -59,6 +60,8 @@ export interface RollbackItem {
   readonly isScheduled?: true;
   /** True if the run has only recorded the statement that the key is unused. */
   readonly isStatement?: true;
+  /** True if the copy is from an earlier run and stays, and only what this run has added to it goes. */
+  readonly isAddition?: true;
 }
 
 /**
@@ -152,7 +155,9 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
       run.devices.get(target)?.description.capabilities.schedulesDeletion &&
       Object.values(spec.outputs).some(({ type }) => type === 'key'),
   );
+  const called = calls.map(({ step }) => step.id);
   const kind = {
+    ...(onlyCompletesCopy(run.plan.each, called) && { isAddition: true as const }),
     ...(isScheduled && { isScheduled }),
     ...(item.unused !== undefined && { isStatement: true as const }),
   };

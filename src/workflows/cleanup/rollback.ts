@@ -115,13 +115,14 @@ async function rollBackItem(run: RollbackRun, stored: StoredItem, options: Judge
   context.adoptObjects(creations.map(({ step, outputs }) => ({ step: forRollback(step), outputs })));
   const isUndone = (await undoAll(run, context)) === 'undone';
   const overridden = item.overridden === undefined ? '' : `; OVERRIDDEN: ${item.overridden}`;
+  const kept = item.isAddition ? '; this concerns only what the run has added, and the earlier copy stays' : '';
   const [undone, before, failed] = item.isScheduled ? SCHEDULED_WORDS : undoWords(run.plan, stored.item);
   await run.journal.append({
     kind: 'item',
     item: index,
     state: isUndone ? 'rolled-back' : 'needs-attention',
     reason: isUndone
-      ? `rolled back: ${item.objects.length > 0 ? undone : before}${overridden}`
+      ? `rolled back: ${item.objects.length > 0 ? undone : before}${kept}${overridden}`
       : `the rollback could not ${failed}`,
     target: isUndone ? null : stored.target,
     verification: null,

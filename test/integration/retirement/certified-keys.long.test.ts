@@ -127,3 +127,15 @@ test('a row under leave is no new decision after it has lost its type', async ()
   leave('');
   await fixture.json(5, 'check');
 });
+
+test('the rollback of a run that has only added certificates calls no copy deleted', async () => {
+  const { fixture } = await withCertifiedKey('pkcs11', true);
+  await fixture.migrate(4, '-i', 'without_certificates=true');
+  const [stage] = (await fixture.migrate(0)).stages;
+  const screen = await screenOf(fixture, 'rollback', stage?.run ?? '', '--yes');
+  expect(screen).toMatch(/^exit 0: .*lose only what this run has added/);
+  expect(await fixture.labels('target')).toEqual(['web']);
+  expect(await screenOf(fixture, 'report', '--all', '--format', 'csv')).not.toContain('rolled back');
+  expect(await screenOf(fixture, 'overview')).not.toContain('only on the old device');
+  expect(await fixture.json(5, 'check')).toMatchObject({ items: [{ finding: 'lost-certificate' }] });
+});
