@@ -245,7 +245,7 @@ describe('the consent and the statement', () => {
     screens.push(await screenOf(fixture, 'rollback', run, '--yes'), await screenOf(fixture, 'status', '--items'));
     expect(screens.join('\n')).toContain('2 keys will no longer count as unused.');
     expect(screens.filter((screen) => CALLED_OFF.test(screen) || /switched on|on again/.test(screen))).toEqual([]);
-    const result = await fixture.retire(0, 3, '--skip-wait');
+    const result = await fixture.retire(4, 3, '--skip-wait');
     expect(result).toMatchObject({ runs: [], next: 'keyferry retire --step 2' });
   });
 
