@@ -85,7 +85,8 @@ describe('on a PKCS#11 token', () => {
     expect(await screenOf(fixture, 'migrate', '--dry-run')).toContain(
       'former.example has its id, but another public key',
     );
-    await fixture.migrate(0);
+    // No successor takes the certificate along, so it waits for a decision of its own.
+    expect((await fixture.migrate(4)).check?.counts).toEqual({ replaced: 1, 'only-here': 1 });
     expect(existsSync(join(fixture.dir, 'requests/web.csr'))).toBe(false);
   });
 

@@ -260,7 +260,7 @@ describe('a migration', () => {
   test('refuses a later step of the retirement before an earlier one', async () => {
     const fixture = await aFixture();
     await fixture.migrate(0);
-    expect(await fixture.retire(3, 2)).toMatchObject({ state: 'blocked', runs: [] });
+    expect(await fixture.retire(4, 2)).toMatchObject({ state: 'waiting', runs: [] });
     expect(await fixture.labels('source', 'key.decrypt')).toHaveLength(3);
   });
 

@@ -25,9 +25,10 @@ describe('labels that no alias can have', () => {
     const fixture = await foreignFixture({ aes: 0, labels });
     const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     const { items } = planned.json as { items: readonly PlannedItem[] };
+    const cost = expect.stringContaining('costs money each month');
     expect(items.map(({ label, action, notes }) => [label, action, notes]).sort()).toEqual([
-      ['payments-Straße', 'move', ['gets alias/keyferry/payments-Strasse']],
-      ['payments-Süd 2.0', 'move', ['gets alias/keyferry/payments-Sud-2-0']],
+      ['payments-Straße', 'move', [cost, 'gets alias/keyferry/payments-Strasse']],
+      ['payments-Süd 2.0', 'move', [cost, 'gets alias/keyferry/payments-Sud-2-0']],
     ]);
     expect(await fixture.keyferry('run', fixture.playbook(), '--yes', '--json')).toMatchObject({ code: 0 });
     const named = [...fixture.kms.keys.values()].map(({ id, description }) => [
