@@ -47,7 +47,7 @@ export class FileLife {
   readonly #transcript: string[] = [];
   #fixture = new MigrationFixture();
   /** The plaintext that the application expects. */
-  #content = Buffer.alloc(0);
+  #content: Buffer = Buffer.alloc(0);
   #backup: readonly [content: Buffer, file: Buffer, manifest: Buffer] | undefined;
   /** The runs that have converted or replaced the file, and that are not rolled back. */
   readonly #runs: { readonly run: string; readonly isCutOver: boolean }[] = [];

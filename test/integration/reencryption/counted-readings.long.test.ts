@@ -8,7 +8,7 @@ import { withListedFiles } from '../../support/files/listed-data.ts';
 async function readingsDuring(work: () => Promise<unknown>) {
   const { readFileSync } = fs;
   const names: string[] = [];
-  fs.readFileSync = ((path, options) => {
+  fs.readFileSync = ((...[path, options]: Parameters<typeof readFileSync>) => {
     names.push(basename(String(path)));
     return readFileSync(path, options);
   }) as typeof readFileSync;
