@@ -67,7 +67,7 @@ export function activitiesOf(fleetPath: string, site: string, logOfSite: Log): A
     if (TRANSIENT.includes(outcome.code)) throw ApplicationFailure.retryable(outcome.code, outcome.code);
     return outcome;
   }
-  return { migrate: perform, retire: perform, check: perform };
+  return { migrate: perform, retire: perform, check: perform, look: perform };
 }
 
 /** The file is read for each task, so that a new migration needs no restart of the worker. */

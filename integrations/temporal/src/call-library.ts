@@ -35,6 +35,7 @@ export async function callLibrary(entry: Entry, task: Task, context: CallContext
     }
     const session = await openSession({ devices, home, onNotice: log });
     if (task.call === 'retire') return await retire(session, file, task.step, context);
+    if (task.call === 'look') return await look(session, file, options);
     if (task.call === 'migrate') {
       const [allowPlaintext, cutOver] = [task.consents.includes('plaintext'), task.consents.includes('cut-over')];
       return outcomeOf(await session.migrate(file, { ...options, allowPlaintext, cutOver }), log);
@@ -63,8 +64,7 @@ async function retire(session: Session, file: string, step: Step, { log, ...opti
   if (standing === undefined || outcome.kind === 'attention') return outcome;
 
   const { inUse, decryptOnly, switchedOff, stillNeeded } = standing;
-  const isWaitingTime = waitingTimeEnds !== undefined && Date.parse(waitingTimeEnds) > Date.now();
-  if (step === 3 && isWaitingTime && inUse + decryptOnly + stillNeeded === 0)
+  if (step === 3 && isAhead(waitingTimeEnds) && inUse + decryptOnly + stillNeeded === 0)
     return { kind: 'too-early', waitingTimeEnds };
   if (outcome.kind !== 'finished') return outcome;
   if (stillNeeded > 0) return { kind: 'waiting', waitingFor: ['migration'] };
@@ -73,6 +73,17 @@ async function retire(session: Session, file: string, step: Step, { log, ...opti
   log(`Step ${step} has ended, but the old device still has keys without it: ${behind}.`);
   return attention('not-proven');
 }
+
+async function look(session: Session, file: string, options: CallOptions): Promise<Outcome> {
+  const { standing, waitingTimeEnds } = await session.retire(file, 2, { ...options, dryRun: true });
+  if (standing === undefined) return attention('not-proven');
+  if (standing.stillNeeded > 0) return { kind: 'waiting', waitingFor: ['migration'] };
+  if (standing.inUse > 0) return { kind: 'step-due', step: 1 };
+  if (standing.decryptOnly > 0) return { kind: 'step-due', step: 2 };
+  return isAhead(waitingTimeEnds) ? { kind: 'too-early', waitingTimeEnds } : { kind: 'step-due', step: 3 };
+}
+
+const isAhead = (time: string | undefined): time is string => time !== undefined && Date.parse(time) > Date.now();
 
 function outcomeOf({ state, stages, runs, waitingFor, error }: MigrationDocument, log: CallContext['log']): Outcome {
   for (const { run, state, summary } of runs)

@@ -29,7 +29,9 @@ export type Consent = Extract<Wait['what'], 'plaintext' | 'cut-over'>;
 export type Task =
   | { readonly call: 'migrate'; readonly consents: readonly Consent[] }
   | { readonly call: 'retire'; readonly step: Step }
-  | { readonly call: 'check' };
+  | { readonly call: 'check' }
+  /** Reads how far the retirement has come, and changes nothing. */
+  | { readonly call: 'look' };
 
 export type FleetCode =
   'fleet-file' | 'other-migration' | 'other-state-directory' | 'not-proven' | 'run-failed' | 'internal';
@@ -47,6 +49,7 @@ export type Outcome =
   | { readonly kind: 'finished'; readonly waitingTimeEnds?: string }
   | { readonly kind: 'proven'; readonly proof: Proof }
   | { readonly kind: 'waiting'; readonly waitingFor: readonly Wait['what'][]; readonly run?: string }
+  | { readonly kind: 'step-due'; readonly step: Step }
   | { readonly kind: 'too-early'; readonly waitingTimeEnds: string }
   | { readonly kind: 'attention'; readonly code: Code };
 

@@ -9,7 +9,7 @@ import { hasWorker, type Observation, observe } from './observe.ts';
 import { type Consent, type Step, workflowIdOf } from './protocol.ts';
 import { withTimeout } from './server.ts';
 import { isOver, progressOf } from './status.ts';
-import { afterApproval, afterContinue, consentsAskedIn } from './transitions.ts';
+import { afterApproval, afterContinue, afterLook, consentsAskedIn } from './transitions.ts';
 import { FLAGS } from './words.ts';
 
 export async function approve(client: Client, fleet: Fleet, name: string, step: Step): Promise<string> {
@@ -21,6 +21,8 @@ export async function approve(client: Client, fleet: Fleet, name: string, step: 
 
 export async function goOn(client: Client, fleet: Fleet, name: string, consents: readonly Consent[]): Promise<string> {
   const seen = await find(client, fleet, name);
+  if (seen.isOpen && consents.length === 0 && afterLook(seen.standing) !== seen.standing)
+    return `Asked ${name} to look at the old keys again.${await send(client, seen, 'look')}`;
   if (!seen.isOpen || afterContinue(seen.standing, consents) === seen.standing)
     throw refusal(seen, 'does not wait for "continue"');
   const unasked = consents.find((consent) => !consentsAskedIn(seen.standing).includes(consent));

@@ -25,6 +25,10 @@ export function afterContinue(standing: Standing, consents: unknown): Standing {
   };
 }
 
+/** People at the site can roll a step back during the waiting time, and Temporal does not see that. */
+export const afterLook = (standing: Standing): Standing =>
+  standing.state === 'waiting-time' ? { state: 'working', task: { call: 'look' } } : standing;
+
 export const consentsAskedIn = (standing: Standing): readonly Consent[] =>
   standing.state === 'waiting' ? standing.waitingFor.filter((what) => what === 'plaintext' || what === 'cut-over') : [];
 
@@ -38,6 +42,8 @@ export function afterOutcome({ shouldRetire }: Pick<Job, 'shouldRetire'>, task: 
       return { state: 'done', proof: outcome.proof };
     case 'attention':
       return { state: 'attention', code: outcome.code, next: again };
+    case 'step-due':
+      return { state: 'ready', step: outcome.step };
     case 'too-early':
       return { state: 'waiting-time', until: outcome.waitingTimeEnds };
     case 'waiting': {

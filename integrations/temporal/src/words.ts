@@ -34,7 +34,7 @@ export const taskWords = (task: Task): string => (task.call === 'retire' ? `reti
 
 const minuteOf = (time: string): string => `${time.slice(0, 16)}Z`;
 
-export function standingWords({ shouldRetire }: Job, standing: Standing): string {
+export function standingWords({ name, shouldRetire }: Job, standing: Standing): string {
   switch (standing.state) {
     case 'working':
       return taskWords(standing.task);
@@ -47,7 +47,7 @@ export function standingWords({ shouldRetire }: Job, standing: Standing): string
     case 'ready':
       return `for step ${standing.step}: ${STEPS[standing.step]}`;
     case 'waiting-time':
-      return `the old keys are switched off, and can be destroyed after ${minuteOf(standing.until)}`;
+      return `step 3 must wait until ${minuteOf(standing.until)}; after a rollback at the site, run: continue ${name}`;
     case 'done': {
       const { checkedAt, objects, isSimulated } = standing.proof;
       const keys = shouldRetire

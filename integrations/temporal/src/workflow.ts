@@ -18,7 +18,7 @@ import {
   workflowInfo,
 } from '@temporalio/workflow';
 import type { Activities, Job, Outcome, Standing, Task } from './protocol.ts';
-import { afterApproval, afterCancel, afterContinue, afterOutcome } from './transitions.ts';
+import { afterApproval, afterCancel, afterContinue, afterLook, afterOutcome } from './transitions.ts';
 
 /** A migration without trouble needs fewer than 100 events. Retries of an activity add none. */
 const MAX_EVENTS = 120;
@@ -34,6 +34,10 @@ export async function keyferryMigration(job: Job, initial: Standing): Promise<ne
   });
   setHandler(defineSignal<[unknown]>('continue'), (consents) => {
     standing = afterContinue(standing, consents);
+  });
+  // Stored histories have `continue` signals without an effect in the waiting time, so this signal has its own name.
+  setHandler(defineSignal('look'), () => {
+    standing = afterLook(standing);
   });
   setHandler(defineSignal('cancel'), () => {
     standing = afterCancel(standing);

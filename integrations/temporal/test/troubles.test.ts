@@ -121,6 +121,26 @@ test('a timer holds the waiting time, no signal shortens it, and many signals be
   await workflow.terminate();
 });
 
+test('after a rollback at the site, "continue" asks for step 2 again, and switches nothing off', async () => {
+  const rents = fleet.add('north', 'rents', 1);
+  await startAll('rents');
+  for (const step of [1, 2]) {
+    await fleet.reach(rents, `ready for step ${step}`);
+    await fleet.handle(rents).signal('approve', step);
+  }
+  const waiting = await fleet.reach(rents, 'waiting-time');
+  expect(waiting).not.toContain('switched off');
+  expect(await fleet.run('continue rents')).toMatchObject({ code: 0 });
+  await fleet.until(() => fleet.logs().includes('rents: Ended look'));
+  expect(await fleet.reach(rents, 'waiting-time')).toBe(waiting);
+
+  const runs = readdirSync(join(rents.folder, '../.keyferry/runs')).length;
+  await rents.keyferry('rollback', 'latest', '--yes');
+  expect(await fleet.run('continue rents')).toMatchObject({ code: 0 });
+  await fleet.reach(rents, 'ready for step 2');
+  expect(readdirSync(join(rents.folder, '../.keyferry/runs'))).toHaveLength(runs + 1);
+});
+
 test('a wrong namespace is an error, and no empty fleet', async () => {
   expect(await fleet.run('status', { TEMPORAL_NAMESPACE: 'typo' })).toMatchObject({
     code: 7,

@@ -68,18 +68,20 @@ export class MigrationFixture {
     return this.tokens.keys.map(({ label, value }) => `${label} ${kcvOf(value)}`).sort();
   }
 
+  /** Types a command at the site, and rejects unless it succeeds. */
+  async keyferry(...args: readonly string[]): Promise<void> {
+    const command = [process.execPath, KEYFERRY, ...args, '--home', '../.keyferry'];
+    const { ended, output } = startProcess(command, this.folder, process.env);
+    if ((await ended) !== 0) throw new Error(output.stderr);
+  }
+
   /** Both approvers sign for the run, at the site. */
   async sign(run: string): Promise<void> {
-    const keyferry = async (...args: readonly string[]): Promise<void> => {
-      const command = [process.execPath, KEYFERRY, ...args, '--home', '../.keyferry'];
-      const { ended, output } = startProcess(command, this.folder, process.env);
-      if ((await ended) !== 0) throw new Error(output.stderr);
-    };
-    await keyferry('approval-request', run, '--out', run);
+    await this.keyferry('approval-request', run, '--out', run);
     for (const { name, privateKey } of APPROVERS) {
       const request = readdirSync(join(this.folder, run)).find((file) => file.endsWith(`-${name}.txt`));
       this.write(`${name}.sig`, sign('sha256', readFileSync(join(this.folder, run, request ?? '')), privateKey));
-      await keyferry('approve', run, '--as', name, '--signature', `${name}.sig`);
+      await this.keyferry('approve', run, '--as', name, '--signature', `${name}.sig`);
     }
   }
 
