@@ -1,6 +1,8 @@
 /** Decides whether a program `node` can go into an archive that must run on a plain system. */
+
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { opensFileAddresses } from '../../src/storage/sqlite.ts';
 import { Refusal, run } from './programs.ts';
 import { sha256 } from './tarball.ts';
 
@@ -79,7 +81,17 @@ export function inspectRuntime(named: string, namedLicense?: string): Runtime {
     throw new Refusal(`The licence of ${path} was not found. Name the file LICENSE of Node.js with --runtime-license.`);
   const content = readFileSync(path);
   const needsLibatomic = libraries.some((name) => LIBATOMIC.test(name));
-  return { path, version, platform, content, sha256: sha256(content), license, hasSqlite, needsLibatomic };
+  const usesOwnSqlite = hasSqlite && opensFileAddresses(version.replace(/^v/, ''));
+  return {
+    path,
+    version,
+    platform,
+    content,
+    sha256: sha256(content),
+    license,
+    hasSqlite: usesOwnSqlite,
+    needsLibatomic,
+  };
 }
 
 /** Returns what the builder should know about a runtime that the script accepts. */

@@ -1,6 +1,6 @@
 /**
- * Opens SQLite databases and converts SQLite's errors to KeyferryErrors. Node has SQLite from 22.13 on. For Node 20, a
- * package has the same API and includes its binaries, so nothing is compiled.
+ * Opens SQLite databases and converts SQLite's errors to KeyferryErrors. Before Node.js 22.15, a package takes the
+ * place of the SQLite of Node.js. It has the same API and includes its binaries, so nothing is compiled.
  */
 import { existsSync, statfsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -79,22 +79,27 @@ export function openSqlite(options: SqliteOpenOptions): SqliteDatabase {
 
 type SqliteModule = Pick<typeof import('node:sqlite'), 'DatabaseSync'>;
 
-/**
- * Loads the SQLite of Node.js, or else the package. Node 20 has no SQLite, and Node 22 needs a flag for it before 22.13
- * (https://nodejs.org/api/sqlite.html).
- */
+/** `locationOf` needs `file:` addresses, which Node.js opens from 22.15 and 23.10 on (nodejs/node#56991). */
+export function opensFileAddresses(nodeVersion: string): boolean {
+  const [major = 0, minor = 0] = nodeVersion.split('.').map(Number);
+  return major > 23 || (major === 23 && minor >= 10) || (major === 22 && minor >= 15);
+}
+
+/** Loads the SQLite of Node.js if that can do everything, and otherwise the package. */
 function loadSqlite(): SqliteModule {
   const builtIn = withoutExperimentalWarning(() => process.getBuiltinModule('node:sqlite'));
-  if (builtIn !== undefined) return builtIn;
+  if (builtIn !== undefined && opensFileAddresses(process.versions.node)) return builtIn;
   try {
     const require = createRequire(import.meta.url);
     return require('@photostructure/sqlite') as SqliteModule;
   } catch (cause) {
+    // The package needs a newer glibc than Node.js does.
+    if (builtIn !== undefined) return builtIn;
     throw new KeyferryError(
       'state-unwritable',
       `This Node.js (${process.version}) has no SQLite, so keyferry cannot store anything.`,
       {
-        hint: 'Use Node.js 22.13 or later.',
+        hint: 'Use Node.js 22.15 or later.',
         cause,
       },
     );

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { openSqlite } from '../../../src/storage/sqlite.ts';
+import { openSqlite, opensFileAddresses } from '../../../src/storage/sqlite.ts';
 
 test('a database in WAL mode is read from a read-only folder without new files', () => {
   const dir = mkdtempSync(join(tmpdir(), 'keyferry sqlite-'));
@@ -23,4 +23,9 @@ test('every connection asks macOS for a full sync', () => {
   const database = openSqlite({ path: ':memory:' });
   expect(database.prepare('PRAGMA fullfsync').get()).toMatchObject({ fullfsync: 1 });
   database.close();
+});
+
+test('the SQLite of Node.js counts only in the versions that open file: addresses', () => {
+  const versions = ['20.19.0', '22.13.0', '22.14.0', '22.15.0', '23.9.0', '23.10.0', '24.0.0'];
+  expect(versions.filter(opensFileAddresses)).toEqual(['22.15.0', '23.10.0', '24.0.0']);
 });
