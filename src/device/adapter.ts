@@ -247,7 +247,7 @@ export interface Finding {
   readonly outputs?: Outputs;
   /** For a `duplicate` with the name of a successor: how that key is weaker than a new one, such as `is exportable`. */
   readonly weakness?: string | undefined;
-  /** For such a `duplicate`, if a new name would find the same key again: how to get another successor. */
+  /** Advice on getting another successor than this `duplicate`. Set it if a new name alone would not give one. */
   readonly wayToAnother?: string | undefined;
   /** For `note`: the name of the new key, if the device accepts it although another key has this label and id. */
   readonly sharedName?: Locator;

@@ -140,7 +140,7 @@ const importRoute = (spec: ActionSpec, role: Role<'import'>): ArrivalRoute => ({
   name: spec.name,
   isWrapped: false,
   async prepare(fixture, { kind, material, like }) {
-    // An adapter that has the bytes looks for them among all keys, even in `expect`.
+    // An adapter may compare a plaintext key with every key of the device, and the suite must not use foreign keys.
     fixture.skipIfOtherKeys();
     const clear = clearKeyOf(kind, material) ?? skip('Only AES and triple-DES keys travel in plaintext.');
     const [argument] =
