@@ -134,11 +134,11 @@ test('after a rollback at the site, "continue" asks for step 2 again, and switch
   await fleet.until(() => fleet.logs().includes('rents: Ended look'));
   expect(await fleet.reach(rents, 'waiting-time')).toBe(waiting);
 
-  const runs = readdirSync(join(rents.folder, '../.keyferry/runs')).length;
-  await rents.keyferry('rollback', 'latest', '--yes');
+  const runs = readdirSync(join(rents.folder, '../.keyferry/runs')).sort();
+  await rents.keyferry('rollback', runs.at(-1) ?? '', '--yes');
   expect(await fleet.run('continue rents')).toMatchObject({ code: 0 });
   await fleet.reach(rents, 'ready for step 2');
-  expect(readdirSync(join(rents.folder, '../.keyferry/runs'))).toHaveLength(runs + 1);
+  expect(readdirSync(join(rents.folder, '../.keyferry/runs'))).toHaveLength(runs.length + 1);
 });
 
 test('a wrong namespace is an error, and no empty fleet', async () => {
