@@ -10,10 +10,15 @@ export type Versioned = { readonly [Field in 'versionOf' | 'versions']?: KeyReco
 
 const labelForm = (text: string): string => `label ${labelHex(text.normalize('NFC'))}`;
 
+/** Thousands of consecutive rows name the same key. */
+let latest: { readonly name: string; readonly forms: readonly string[] } | undefined;
+
 /** Returns the forms under which a key with this name can be listed. */
 export function formsOfName(name: string): readonly string[] {
+  if (latest?.name === name) return latest.forms;
   const id = hexDigits(name)?.toLowerCase();
-  return [labelForm(name), ...(id ? [`id ${id}`] : [])];
+  latest = { name, forms: [labelForm(name), ...(id ? [`id ${id}`] : [])] };
+  return latest.forms;
 }
 
 /**

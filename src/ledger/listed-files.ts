@@ -106,11 +106,7 @@ export class ListedFiles {
     // The conversion and the cut-over read one manifest, but have different inputs.
     const name = typeof manifest === 'string' && isAbsolute(manifest) ? manifest : JSON.stringify(inputs);
     const rows = new Map<string, SeenRow[]>();
-    const forms = new Map<string, readonly string[]>();
-    for (const row of seen) {
-      if (!forms.has(row.key)) forms.set(row.key, formsOfName(row.key));
-      for (const form of forms.get(row.key) ?? []) addTo(rows, form, row);
-    }
+    for (const row of seen) for (const form of formsOfName(row.key)) addTo(rows, form, row);
     // The list that was read last comes last, so its row counts if several lists name a file.
     this.#lists.delete(name);
     this.#lists.set(name, { manifest: typeof manifest === 'string' ? manifest : null, rows });

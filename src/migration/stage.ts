@@ -158,7 +158,8 @@ export async function readStage(work: Work, stage: Stage, known?: FileKnowledge)
   const bound = await bindPlaybook(work.caller, stage.playbook, bind);
   const plan = await planFor(work.caller, bound, options, known?.fileStates).finally(bound.close);
   if (stage.name === 'escrow') work.escrowGaps?.notePlan(plan);
-  return { plan, inventory: bound.inventory };
+  const serials = new Set([...bound.devices.values()].map(({ description }) => description.serial));
+  return { plan, inventory: bound.inventory, serials };
 }
 
 export interface StageConsent {

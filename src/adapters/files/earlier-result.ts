@@ -20,10 +20,10 @@ import { statIfThere } from '../../storage/read-file.ts';
 import { nameProblem } from '../../storage/write-file.ts';
 import { whyOtherRecipient } from './cms-names.ts';
 import type { KekRun } from './keks.ts';
+import { isFile } from './listed/found-file.ts';
 import { finishedMigration } from './listed/later-migration.ts';
 import { statesFor } from './listed/owner.ts';
 import {
-  isFile,
   originalPath,
   readRecord,
   recordInPlace,

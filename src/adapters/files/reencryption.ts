@@ -16,11 +16,9 @@ import { statIfThere } from '../../storage/read-file.ts';
 import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { extendedAttributes } from './extended-attributes.ts';
+import { fileStampOf, isFile, isSameMark } from './listed/found-file.ts';
 import { finishedMigration, setAside } from './listed/later-migration.ts';
 import {
-  fileStampOf,
-  isFile,
-  isSameMark,
   oldFilePath,
   partPath,
   readListedFile,

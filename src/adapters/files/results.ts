@@ -13,8 +13,8 @@ import { text } from './actions/arguments.ts';
 import { named } from './artifact.ts';
 import { judgeEarlierResult, rowIn } from './earlier-result.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
+import { isFile } from './listed/found-file.ts';
 import {
-  isFile,
   partPath,
   readListedFile,
   readRecord,

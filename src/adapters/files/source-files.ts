@@ -24,11 +24,14 @@ const NAMED_ROWS = 3;
  * Returns the files of a manifest in its order. Paths are relative to the manifest. Links are followed, so `path` is
  * where the content really is. A mistake in a row, such as a missing file, becomes the `problem` of this file.
  */
-export async function manifestFiles(path: string, onProgress?: (count: number) => void): Promise<SourceFile[]> {
+export async function manifestFiles(
+  path: string,
+  onProgress?: (count: number) => void,
+  names = new FileNames(),
+): Promise<SourceFile[]> {
   const { rows } = readManifest(path);
   const files: SourceFile[] = [];
   const places = new Map<string, string[]>();
-  const names = new FileNames();
   for (let start = 0; start < rows.length; start += LOOKED_UP) {
     const batch = rows.slice(start, start + LOOKED_UP);
     for (const { file, inode } of batch.map((row) => listedFile(row, dirname(path), names))) {

@@ -6,7 +6,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { syncFolder } from '../../storage/disk-sync.ts';
 import { statIfThere } from '../../storage/read-file.ts';
 import { copyRightsAt } from './access-rights.ts';
-import { isFile } from './listed/reencrypted-file.ts';
+import { isFile } from './listed/found-file.ts';
 
 export const failed = (message: string, hint?: string): KeyferryError =>
   new KeyferryError('file-changed', message, { hint });

@@ -21,6 +21,8 @@ interface ResultDevices {
   /** True if the old files may come back, so that their keys must be seen. */
   readonly isRollback: boolean;
   readonly fileStates?: FileStates | undefined;
+  /** With these, no record is read. */
+  readonly serials?: ReadonlySet<string> | undefined;
 }
 
 /** The names that most playbooks use come first, so that usually no other device is opened. */
@@ -78,10 +80,12 @@ async function serialsOfResults({
   inputs,
   isRollback,
   fileStates,
+  serials: planned,
 }: Omit<ResultDevices, 'known' | 'open'>): Promise<ReadonlySet<string>> {
   const serials = new Set<string>();
   const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
+  if (planned !== undefined) return planned;
   const owner = fileStates ?? over.adapter.newOwner('each-time');
   // The planner reports a manifest or a record that cannot be read.
   const listed = await itemFiles(over, { inputs, steps: {} }, { fileStates }).catch(operatorError);

@@ -93,6 +93,8 @@ export interface BindOptions {
   readonly ledger?: Ledger | undefined;
   /** Set if earlier plans of the command have read the listed files. Never set for a run. */
   readonly fileStates?: FileStates | undefined;
+  /** Set if an earlier plan has found the devices that prove the listed files. */
+  readonly serials?: ReadonlySet<string> | undefined;
 }
 
 /** Parses the copy of the playbook that the plan contains. */
@@ -200,6 +202,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     open,
     isRollback: bind.isAlone === true,
     fileStates: bind.fileStates,
+    serials: bind.serials,
   });
   // A rollback switches uses on again, which needs no escrow copy.
   const losing = bind.isAlone === true ? [] : losingRoles(playbook).flatMap((role) => proving.devices.get(role) ?? []);

@@ -131,6 +131,8 @@ export interface EarlierPlan {
   readonly inventory: BoundPlaybook['inventory'];
   /** From before the devices were read for the plan. */
   readonly since: ClaimMark;
+  /** The serial numbers of the devices that have proven its listed files. */
+  readonly serials: ReadonlySet<string>;
 }
 
 export interface Planning {
@@ -154,6 +156,7 @@ export async function withNewPlan<Result>(
     run,
     keyList,
     since: earlier?.since,
+    serials: earlier?.serials,
     plan: options.pin?.head,
   };
   const bound = await bindPlaybook(caller, playbook, bind);

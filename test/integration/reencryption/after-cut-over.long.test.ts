@@ -59,6 +59,24 @@ test('a rewritten file waits for its digest', async () => {
   expect(read()).toEqual(content);
 });
 
+test('text that a late application has written with the old IV is in doubt until a digest names its IV', async () => {
+  const { fixture, read, migrate } = await cutOver();
+  const [row = '', iv = ''] = /^a,.*,(\w{32})$/m.exec(readFile(fixture, 'files.csv').toString()) ?? [];
+  const cipher = createCipheriv(
+    'aes-256-cbc',
+    filesUnder(fixture).keys.get(OLD_KEY)?.old ?? '',
+    Buffer.from(iv, 'hex'),
+  );
+  const text = Buffer.from('A line of readable text.\n'.repeat(40));
+  fixture.write('a', Buffer.concat([cipher.update(text), cipher.final()]));
+  expect(await migrate()).toMatch(/^exit 3: .*write its IV and SHA-256/);
+
+  fixture.write('files.csv.new', `${HEADING.trim()},sha256\n${row},${hash('sha256', text)}\n`);
+  expect(await migrate()).toMatch(/^exit 0: .*can go/);
+  await screenOf(fixture, 'run', 'commit-data', '-i', 'manifest=files.csv', '--yes');
+  expect(read()).toEqual(text);
+});
+
 test.each([[[]], [['files.csv.new']], [['.keyferry']]])(
   'a tidied file stays as it is, also without %j',
   async (more) => {

@@ -2,23 +2,21 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { basename } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { withListedFiles } from '../../support/files/listed-data.ts';
 
 async function readingsDuring(work: () => Promise<unknown>) {
-  const { readFileSync } = fs;
-  const names: string[] = [];
-  fs.readFileSync = ((...[path, options]: Parameters<typeof readFileSync>) => {
-    names.push(basename(String(path)));
-    return readFileSync(path, options);
-  }) as typeof readFileSync;
+  const spies = { record: vi.spyOn(fs, 'readFileSync'), file: vi.spyOn(fs, 'openSync') };
   syncBuiltinESMExports();
-  await work().finally(() => {
-    fs.readFileSync = readFileSync;
+  try {
+    await work();
+    const count = (kind: keyof typeof spies, name: string) =>
+      spies[kind].mock.calls.filter(([path]) => basename(String(path)) === name).length;
+    return { record: count('record', 'a.bin.reencrypted.json'), file: count('file', 'a.bin') };
+  } finally {
+    vi.restoreAllMocks();
     syncBuiltinESMExports();
-  });
-  const count = (name: string) => names.filter((each) => each === name).length;
-  return { record: count('a.bin.reencrypted.json'), file: count('a.bin') };
+  }
 }
 
 test('each phase reads a record and its file once, and the run reads both again', async () => {
@@ -27,8 +25,9 @@ test('each phase reads a record and its file once, and the run reads both again'
   expect
     .soft(await readingsDuring(() => fixture.migrate(0, '--cut-over', '--dry-run')))
     .toEqual({ record: 1, file: 1 });
-  // The run reads the record to find its devices, under the lock of the file, and for the new manifest.
-  expect.soft(await readingsDuring(() => fixture.migrate(0, '--cut-over'))).toEqual({ record: 5, file: 5 });
+  // The run reads the record under the lock of the file, and for the new manifest. It also opens the file to copy
+  // its rights, and compares it once more before it replaces it.
+  expect.soft(await readingsDuring(() => fixture.migrate(0, '--cut-over'))).toEqual({ record: 4, file: 6 });
   expect.soft(await readingsDuring(() => fixture.json(0, 'check'))).toEqual({ record: 1, file: 1 });
   expect.soft(await readingsDuring(() => fixture.migrate(0))).toEqual({ record: 2, file: 2 });
 });

@@ -13,9 +13,9 @@ import { statIfThere } from '../../../storage/read-file.ts';
 import { whyOtherRecipient } from '../cms-names.ts';
 import { isOpen } from '../earlier-result.ts';
 import type { KekRun } from '../keks.ts';
+import { isFile } from '../listed/found-file.ts';
 import { statesFor } from '../listed/owner.ts';
 import {
-  isFile,
   originalPath,
   playbookFor,
   readingFor,

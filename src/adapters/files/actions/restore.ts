@@ -6,7 +6,8 @@ import { ABSENT, applied, blocks, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../schema/shape.ts';
 import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
-import { isFile, originalPath, readRecord, recordPath, resultPath } from '../listed/reencrypted-file.ts';
+import { isFile } from '../listed/found-file.ts';
+import { originalPath, readRecord, recordPath, resultPath } from '../listed/reencrypted-file.ts';
 import { alone, readAlone } from '../results.ts';
 import { failed, swap } from '../swap.ts';
 

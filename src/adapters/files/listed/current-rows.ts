@@ -17,11 +17,10 @@ import { giveWay } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import { FileNames, listedPath } from '../../../storage/file-names.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
 import type { Manifest } from '../manifest.ts';
 import { fileFailure } from '../reencryption.ts';
-import { isFile, isRewritten, originalPath, readRecord, resultPath } from './reencrypted-file.ts';
-import { tryKeys } from './result-proof.ts';
+import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
+import { hasDigest, tryKeys } from './result-proof.ts';
 import { hasOtherMaterial } from './writer.ts';
 
 type Cells = ManifestRow['values'];
@@ -102,7 +101,8 @@ const isCopiedRow = ({ path, earlier, wasListedAs }: ListedFile): boolean =>
 /** Returns null if the row is right as it is. */
 async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells | null> {
   const { path, row, times } = file;
-  const record = readRecord(path);
+  const seen = await readListedFile(path, readRecord(path), { isQuick: true });
+  const { latest: record, inPlace, isOriginal } = seen;
   if (record === null) {
     if (isCopiedRow(file)) return null;
     const cells = earlierCells(file);
@@ -110,23 +110,21 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
     if (cells !== null && times.list > times.earlier) onUnproven();
     return cells;
   }
-  const isWaiting = (await statIfThere(resultPath(path))) !== null;
-  const committed = isWaiting ? record.replaces : record;
-  for (const each of [record, record.replaces])
-    if (each !== undefined && (await isFile(path, each.result, { isQuick: true }))) return newCells(row, each);
-  const isOriginal = await isFile(path, record.original, { isQuick: true });
+  if (inPlace !== null) return newCells(row, inPlace);
   // The row may belong to the earlier migration, whose result is the old file of the later one.
   if (isOriginal && record.earlier !== undefined)
     return oldCells(row, record) ?? newCells(row, { result: record.original });
   if (isOriginal) return oldCells(row, record);
+  const committed = seen.hasResult ? record.replaces : record;
   if (committed === undefined)
     return isCopiedRow(file) || hasIv(file.earlier ?? {}, record.result) ? oldCells(row, record) : earlierCells(file);
-  return await rewrittenCells(file, committed, onUnproven);
+  return await rewrittenCells(file, seen, committed, onUnproven);
 }
 
 /** Returns the cells of a file that an application has written since its commit, with the old or the new key. */
 async function rewrittenCells(
   file: ListedFile,
+  { hasOriginal }: FileReading,
   record: ReencryptionRecord,
   onUnproven: () => void,
 ): Promise<Cells | null> {
@@ -140,8 +138,12 @@ async function rewrittenCells(
   // Only the application knows an IV that it has chosen itself. Its cells in the old manifest stay there in any case.
   const edited = [earlier, row].find(isEdited);
   if (edited !== undefined) return edited === row ? null : earlierCells(file);
+  // Under a moved key, a late writer can have used the old IV, and only a digest shows that.
+  const withOldIv = { encryption: { ...result, iv: original.iv }, record, devices };
+  const declared = earlier !== undefined && hasIv(earlier, original) && isNameOf(earlier.key, result) && earlier.sha256;
+  if (declared && (await hasDigest(path, withOldIv, declared))) return earlierCells(file) ?? {};
   const reading = await tryKeys(path, record, devices);
-  const wasCommitted = (await statIfThere(originalPath(path))) !== null || hasIv(earlier ?? row, result);
+  const wasCommitted = hasOriginal || hasIv(earlier ?? row, result);
   // Under a moved key, both keys read a file whose result was deleted before its cut-over.
   if (!wasCommitted && (reading === null || hasOtherMaterial(record) === false)) return null;
   if (reading === null) onUnproven();

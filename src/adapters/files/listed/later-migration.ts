@@ -12,8 +12,8 @@ import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../.
 import type { KeyRef, Locator } from '../../../keys/key-record.ts';
 import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
+import { isFile } from './found-file.ts';
 import {
-  isFile,
   isRewritten,
   oldFilePath,
   originalPath,

@@ -14,14 +14,15 @@ export class ManifestIndex implements ManifestRows {
   readonly isReadable: boolean = true;
   readonly byName = new Map<string, ManifestEntry[]>();
   readonly #namesByForm = new Map<string, string[]>();
-  #fileNames = new FileNames();
+  #fileNames: FileNames;
   /** Maps paths as the rows have them to the real ones, because one screen asks about each row a dozen times. */
   readonly #realPaths = new Map<string, string>();
   /** Most screens need no cells, which take much more memory. */
   #byPath: Map<string, ListedRow[]> | undefined;
 
-  constructor(path: string) {
+  constructor(path: string, fileNames = new FileNames()) {
     this.path = path;
+    this.#fileNames = fileNames;
     try {
       for (const { place, values, problem, mayHideRows } of readManifest(path).rows) {
         const { key, path: written, algorithm = '' } = values;

@@ -1,10 +1,12 @@
 /** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
+
 import { statSync } from 'node:fs';
 import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import { type FileReading, isFormerKey, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import type { FileState, FileStates, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
 import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/files-adapter.ts';
 import type { Locator } from '../../../keys/key-record.ts';
+import { FileNames } from '../../../storage/file-names.ts';
 import { manifestFiles } from '../source-files.ts';
 import { objectionTo } from './corrected-row.ts';
 import { isBehind } from './current-rows.ts';
@@ -34,10 +36,12 @@ export class ListedFileOwner implements FileStates {
   readonly #manifests = new Map<string, KnownManifest>();
   readonly #files = new Map<string, KnownFile>();
   readonly #marks: KnownMarks | undefined;
+  readonly #fileNames: FileNames | undefined;
 
   constructor(reads: 'once' | 'each-time') {
     this.#readsOnce = reads === 'once';
     this.#marks = this.#readsOnce ? new WeakMap() : undefined;
+    this.#fileNames = this.#readsOnce ? new FileNames() : undefined;
   }
 
   manifestAt(path: string): ManifestIndex | null {
@@ -46,7 +50,7 @@ export class ListedFileOwner implements FileStates {
 
   async filesIn(manifest: string, onProgress?: (count: number) => void): Promise<readonly SourceFile[]> {
     const known = this.#manifest(manifest);
-    const files = known.files ?? (await manifestFiles(manifest, onProgress));
+    const files = known.files ?? (await manifestFiles(manifest, onProgress, this.#fileNames));
     if (this.#readsOnce && files.length <= MAX_FILES) known.files = files;
     return files;
   }
@@ -113,7 +117,7 @@ export class ListedFileOwner implements FileStates {
     if (known !== undefined && this.#readsOnce) return known;
     const version = versionOf(path);
     if (known !== undefined && known.version === version) return known;
-    const read = { version, index: version === undefined ? null : new ManifestIndex(path) };
+    const read = { version, index: version === undefined ? null : new ManifestIndex(path, this.#fileNames) };
     this.#manifests.set(path, read);
     return read;
   }

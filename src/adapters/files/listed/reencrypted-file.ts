@@ -9,20 +9,17 @@
  * or the row is corrected after the result has taken the place of `a`, `a.original` is re-encrypted once more. Until
  * the next commit, the unusable file stays at `a`. later-migration.ts describes a further migration of `a`.
  */
-import { createHash, hash } from 'node:crypto';
-import { type BigIntStats, createReadStream, lstatSync, readFileSync, statSync } from 'node:fs';
+
+import { createHash } from 'node:crypto';
+import { lstatSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { FileServices } from '../../../device/built-in/connection.ts';
-import type {
-  FileMark,
-  FileReading,
-  ReencryptionRecord,
-  ReencryptionState,
-} from '../../../device/built-in/file-record.ts';
+import type { FileReading, ReencryptionRecord, ReencryptionState } from '../../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { statIfThere, textIfThere } from '../../../storage/read-file.ts';
 import { writeWholeFile } from '../../../storage/write-file.ts';
 import { failure } from '../key-file.ts';
+import { type Comparison, FoundFile } from './found-file.ts';
 
 export const resultPath = (path: string): string => `${path}.reencrypted`;
 export const recordPath = (path: string): string => `${path}.reencrypted.json`;
@@ -68,61 +65,6 @@ export async function writeRecord(path: string, record: ReencryptionRecord, plac
   await writeWholeFile(place, recordText(record), { temporary: recordPartPath(path) });
 }
 
-export const fileStampOf = (stats: BigIntStats): Omit<FileMark, 'sha256'> => ({
-  size: Number(stats.size),
-  modified: String(stats.mtimeNs),
-  inode: `${stats.dev}/${stats.ino}`,
-});
-
-export const isSameMark = (a: Omit<FileMark, 'sha256'>, b: Omit<FileMark, 'sha256'>): boolean =>
-  a.size === b.size && a.modified === b.modified && a.inode === b.inode;
-
-/** A file up to this size is read in one call. */
-const SMALL_BYTES = 256 * 1024;
-
-/** Some file systems store times in steps of two seconds. A later write within the same step changes no time. */
-const TIME_STEP_MS = 2000;
-
-/**
- * The digests of large files by their inode, because a command asks about each file several times. Programs can set the
- * time of the last write, but not the time of the last change (ctime), which is part of `version`.
- */
-const DIGESTS = new Map<string, { readonly version: string; readonly sha256: string }>();
-
-/**
- * True if the file exists and has the content that the mark describes. Size and time do not prove this, because
- * programs such as rsync set the time. With `isQuick`, they are enough for a large file; use it only if no file is
- * replaced or deleted because of the answer. Rejects with `file-unreadable`.
- */
-export async function isFile(path: string, mark: FileMark, { isQuick = false } = {}): Promise<boolean> {
-  const found = statSync(path, { throwIfNoEntry: false });
-  if (found === undefined || !found.isFile() || found.size !== mark.size) return false;
-  try {
-    if (mark.size <= SMALL_BYTES) return hash('sha256', readFileSync(path)) === mark.sha256;
-    const stats = statSync(path, { bigint: true });
-    return (isQuick && isSameMark(fileStampOf(stats), mark)) || (await digestOfLarge(path, stats)) === mark.sha256;
-  } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return false;
-    throw failure(`${path} cannot be read (${code})`, cause);
-  }
-}
-
-/** Returns null if the file was written while it was read. */
-async function digestOfLarge(path: string, stats: BigIntStats): Promise<string | null> {
-  const before = fileStampOf(stats);
-  const version = `${before.size} ${before.modified} ${stats.ctimeNs}`;
-  const known = DIGESTS.get(before.inode);
-  if (known?.version === version) return known.sha256;
-  const isSettled = Date.now() - Number(stats.ctimeMs) > TIME_STEP_MS;
-  const digest = createHash('sha256');
-  for await (const piece of createReadStream(path)) digest.update(piece as Buffer);
-  if (!(await isUntouched(path, before))) return null;
-  const sha256 = digest.digest('hex');
-  if (isSettled) DIGESTS.set(before.inode, { version, sha256 });
-  return sha256;
-}
-
 /** Deletes the leftovers of an interrupted call. The partial result goes last, because it marks unfinished work. */
 export async function removeParts(path: string): Promise<void> {
   await removeIfThere(recordPartPath(path));
@@ -135,17 +77,13 @@ async function removeIfThere(path: string): Promise<void> {
 }
 
 /** Returns the record of the result that has taken the place of the file, or null if `path` is another file. */
-export async function recordInPlace(path: string, record = readRecord(path)): Promise<ReencryptionRecord | null> {
-  if (record === null || (await isUntouched(path, record.original))) return null;
-  for (const each of [record, record.replaces])
-    if (each !== undefined && (await isFile(path, each.result))) return each;
-  return null;
-}
+export const recordInPlace = (path: string, record = readRecord(path)): Promise<ReencryptionRecord | null> =>
+  recordOfResult(new FoundFile(path), record);
 
-/** True if no other file has taken the place of this one, and its size and time are the same. Reads no content. */
-export async function isUntouched(path: string, mark: Omit<FileMark, 'sha256'>): Promise<boolean> {
-  const stats = await statIfThere(path);
-  return stats !== null && isSameMark(fileStampOf(stats), mark);
+async function recordOfResult(file: FoundFile, record: ReencryptionRecord | null): Promise<ReencryptionRecord | null> {
+  if (record === null || file.isUntouched(record.original)) return null;
+  for (const each of [record, record.replaces]) if (each !== undefined && (await file.has(each.result))) return each;
+  return null;
 }
 
 /** True if the file is neither of the recorded versions and no result waits, so an application has written it. */
@@ -156,29 +94,25 @@ export const isRewritten = ({ current, isThere, isOriginal, hasResult }: FileRea
 export const oldFilePath = ({ path, inPlace, hasOriginal }: FileReading): string =>
   inPlace !== null && hasOriginal ? originalPath(path) : path;
 
-const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined;
+type Versions = Readonly<Record<'file' | 'result' | 'original', FoundFile>>;
 
-export async function readListedFile(path: string, latest = readRecord(path)): Promise<FileReading> {
-  const inPlace = await recordInPlace(path, latest);
-  const current = await stateWith(path, latest, inPlace);
-  const [isThere, hasResult, hasOriginal] = [
-    inPlace !== null || exists(path),
-    exists(resultPath(path)),
-    exists(originalPath(path)),
-  ];
-  const isOriginal = isThere && (await hasOriginalContent(path, current, inPlace));
-  return { path, latest, inPlace, current, isThere, isOriginal, hasResult, hasOriginal };
-}
-
-/** Reads the file only if its state does not show the answer. Under a moved key, a result can equal its original. */
-async function hasOriginalContent(
-  path: string,
-  { state, record }: ReencryptionState,
-  inPlace: ReencryptionRecord | null,
-): Promise<boolean> {
-  if (record === null) return false;
-  if (inPlace !== null) return inPlace.result.sha256 === record.original.sha256;
-  return state === 'ready' || (await isFile(path, record.original));
+export async function readListedFile(path: string, latest = readRecord(path), how?: Comparison): Promise<FileReading> {
+  const file = new FoundFile(path, how);
+  const result = new FoundFile(resultPath(path), how);
+  const original = new FoundFile(originalPath(path), how);
+  const inPlace = await recordOfResult(file, latest);
+  const current = await stateWith({ file, result, original }, latest, inPlace);
+  return {
+    path,
+    latest,
+    inPlace,
+    current,
+    isThere: file.isThere,
+    // Under a moved key, a result can equal its original.
+    isOriginal: current.record !== null && (await file.has(current.record.original)),
+    hasResult: result.isThere,
+    hasOriginal: original.isThere,
+  };
 }
 
 /** A plan gets the reading that its steps share, and a run reads the file again. */
@@ -186,7 +120,7 @@ export const readingFor = ({ fileStates }: Pick<FileServices, 'fileStates'>, pat
   fileStates?.observe(path) ?? readListedFile(path);
 
 async function stateWith(
-  path: string,
+  { file, result, original }: Versions,
   record: ReencryptionRecord | null,
   inPlace: ReencryptionRecord | null,
 ): Promise<ReencryptionState> {
@@ -195,10 +129,8 @@ async function stateWith(
   const isRepeated = record.replaces?.result.sha256 === record.result.sha256;
   if (inPlace === record && !isRepeated) return { state: 'committed', record };
   // Without hard links, an interrupted commit leaves no file at `path`.
-  const isMoved = inPlace !== null || (await statIfThere(path)) === null;
-  const isReady =
-    (await isFile(resultPath(path), record.result)) &&
-    (await isFile(isMoved ? originalPath(path) : path, record.original));
+  const isMoved = inPlace !== null || !file.isThere;
+  const isReady = (await result.has(record.result)) && (await (isMoved ? original : file).has(record.original));
   if (isReady) return { state: 'ready', record };
   return inPlace === null ? { state: 'none', record } : { state: 'committed', record: inPlace };
 }
@@ -207,7 +139,7 @@ export async function serialsToProve(path: string, record: ReencryptionRecord, i
   const { result, original, newKey } = record;
   // Without a fingerprint, the content is compared with that of the old file. A file that has changed since its
   // commit is tried with the old key too.
-  const isTouched = (await statIfThere(resultPath(path))) === null && !(await isUntouched(path, result));
+  const isTouched = (await statIfThere(resultPath(path))) === null && !new FoundFile(path).isUntouched(result);
   return !(newKey || result.isOfService) || isTouched || isRollback
     ? [result.key.serial, original.key.serial]
     : [result.key.serial];

@@ -29,7 +29,8 @@ import { type KeyRef, type Locator, labelText, locatorName } from '../../../keys
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne, openFileOf } from '../encrypted-content.ts';
-import { isFile, originalPath, readListedFile, resultPath } from './reencrypted-file.ts';
+import { isFile } from './found-file.ts';
+import { originalPath, readListedFile, resultPath } from './reencrypted-file.ts';
 
 interface ProofOptions {
   /** The SHA-256 of the content or the data key from the manifest, in hex, or an empty text. */

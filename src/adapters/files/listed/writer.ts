@@ -7,7 +7,7 @@ import type { Cells, CutOver, FileHistory, ListedRow, StateQuestion } from '../.
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { formOf } from './file-form.ts';
-import { isFile } from './reencrypted-file.ts';
+import { isFile } from './found-file.ts';
 import { type Outcome, tryKey } from './result-proof.ts';
 import type { Observation, Writer } from './state.ts';
 
@@ -56,11 +56,11 @@ async function withRecord(seen: Observation, question: StateQuestion, record: Re
   if (mayBeEither && hasOtherIv && row?.sha256 && (await tryOldKey()) === 'proven') return 'old-key';
 
   // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
+  const isIvCertain = !mayBeEither || (showsCutOver(seen, record) && !offersBothIvs(seen, record));
   const withNewKey: Outcome[] = [];
   for (const cells of new Set([undefined, cellsIn(seen.newRows), row])) {
     const outcome = await attempt(record.result, cells);
-    if (outcome === 'proven' || (outcome === 'readable' && (!mayBeEither || showsCutOver(seen, record))))
-      return 'new-key';
+    if (outcome === 'proven' || (outcome === 'readable' && isIvCertain)) return 'new-key';
     withNewKey.push(outcome);
   }
 
@@ -77,6 +77,12 @@ function showsCutOver({ file, rows, newRows }: Observation, { original, result }
   return (
     file.hasOriginal || ivIn(cellsIn(rows)) === result.iv || (newRow !== undefined && ivIn(newRow) !== original.iv)
   );
+}
+
+/** True if no manifest says whether the writer has taken the IV from before the cut-over, or the one from after it. */
+function offersBothIvs({ rows, newRows }: Observation, { original, result }: ReencryptionRecord): boolean {
+  const newIv = ivIn(cellsIn(newRows)) || result.iv;
+  return original.iv !== result.iv && ivIn(cellsIn(rows)) === original.iv && [original.iv, result.iv].includes(newIv);
 }
 
 /** Returns undefined if the record has no two fingerprints that can be compared. */

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { linkSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fileStampOf } from '../../../../src/adapters/files/listed/reencrypted-file.ts';
+import { fileStampOf } from '../../../../src/adapters/files/listed/found-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/adapters/files/listed/result-proof.ts';
 import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
 import { fakeDevice, fakeRecord } from '../../../support/engine/fake-device.ts';
