@@ -78,6 +78,6 @@ export default defineConfig({
     // nothing behind.
     isolate: false,
     include: ['test/**/*.test.ts'],
-    exclude: [...configDefaults.exclude, 'test/**/*.{programs,long,soak}.test.ts'],
+    exclude: [...configDefaults.exclude, 'test/**/*.{programs,long,soak,night}.test.ts'],
   },
 });

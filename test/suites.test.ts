@@ -1,8 +1,10 @@
 /** The name of a test file decides which command runs it, and no file is left out. */
-import { readdirSync } from 'node:fs';
+
+import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 import { createVitest } from 'vitest/node';
+import { SHARDS } from '../scripts/soak-shards.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const FILES = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
@@ -10,7 +12,7 @@ const FILES = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf
   .map((path) => `test/${path}`)
   .sort();
 
-const suffixOf = (path: string): string => /\.(programs|long|soak)\.test\.ts$/.exec(path)?.[1] ?? '';
+const suffixOf = (path: string): string => /\.(programs|long|soak|night)\.test\.ts$/.exec(path)?.[1] ?? '';
 
 async function filesOf(config: string): Promise<string[]> {
   const vitest = await createVitest('test', { root: ROOT, config, watch: false });
@@ -29,7 +31,15 @@ test.each([
   expect(await filesOf(config)).toEqual(FILES.filter((path) => suffixOf(path) === suffix));
 });
 
-test('the soak tests run each file with their suffix, besides the full sizes of other files', async () => {
-  const isSoak = (path: string): boolean => suffixOf(path) === 'soak';
-  expect((await filesOf('test/config/soak.config.ts')).filter(isSoak)).toEqual(FILES.filter(isSoak));
+test.each(['soak', 'night'])('the %s tests run each file with their suffix, besides other files', async (suffix) => {
+  const isOwn = (path: string): boolean => suffixOf(path) === suffix;
+  const files = new Set(await filesOf(`test/config/${suffix}.config.ts`));
+  expect([...files].filter(isOwn)).toEqual(FILES.filter(isOwn));
+});
+
+test('the workflow runs each shard of the soak tests', () => {
+  const workflow = readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8');
+  const inMatrix = /shard: \[(.*)\]/.exec(workflow)?.[1]?.split(', ') ?? [];
+  const asRoot = /--shard (\w+)/.exec(workflow)?.[1];
+  expect([...inMatrix, asRoot].sort()).toEqual(SHARDS.map(({ name }) => name).sort());
 });

@@ -45,10 +45,14 @@ jobs:
         run: runuser -u node -- bash .ci/run
 
   soak:
-    name: The soak tests pass
+    name: The soak tests pass (${{ matrix.shard }})
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 75
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [laws-1, laws-2, laws-3, laws-4, sequences, crashes, recovery, computers, integration, release, others]
     container:
       image: node:20.19.0-bookworm
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
@@ -64,7 +68,30 @@ jobs:
             work=$(mktemp -d)
             source .ci/require-program.sh
             require_program vault vault
-            npm run test:soak -- --exclude "test/modules/**" --exclude "test/applications/opendnssec*"
+            npm run test:soak -- --shard ${{ matrix.shard }}
+          '
+
+  night:
+    name: A new search finds nothing, and the current Node and the fleet pass
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      image: node:20.19.0-bookworm
+      options: --init --tmpfs /dev/shm:rw,exec,size=8g
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v3
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
+      - name: Install the programs for the tests as root
+        run: npm ci && npm run programs && chown -R node:node .
+      - name: Search with a new seed without root
+        run: |
+          runuser -u node -- bash -euo pipefail -c '
+            work=$(mktemp -d)
+            source .ci/require-program.sh
+            require_program vault vault
+            npm run test:night
           '
       # .ci/run gives the current Node only the tests that depend on the version.
       - name: Run npm test, test:programs and three more long suites on the current Node without root
@@ -104,4 +131,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
-      - run: npm ci && npm run programs -- --modules && npm run test:soak -- test/modules test/applications/opendnssec
+      # The checkout belongs to another account, and a shard asks git for its commit.
+      - run: git config --global --add safe.directory "$PWD"
+      - run: npm ci && npm run test:soak -- --shard modules

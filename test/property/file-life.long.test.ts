@@ -1,10 +1,10 @@
 /** What an independent reader could read before a command, it can read afterwards, and the screens lead to the end. */
+
 import fc from 'fast-check';
 import { test } from 'vitest';
+import { SEED } from '../support/runner/seed.ts';
 import { sized } from '../support/runner/sizes.ts';
 import { FileLife, type Kind, STEPS, type Step } from './file-life.ts';
-
-const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? 1);
 
 type Life = readonly [Kind['key'], Kind['list'], readonly Step[]];
 

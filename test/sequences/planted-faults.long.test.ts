@@ -21,10 +21,9 @@ describe('the search through sequences', () => {
       expect(readFileSync(join(REPOSITORY, 'dist', file), 'utf8').split(text).length - 1, `${file}: ${text}`).toBe(1);
   });
 
+  // pinned.long.test.ts shows that each sequence passes with its protection, so the planted fault is the cause.
   it.each(everyNth(16, FAULTS))('finds that $name', async ({ replacements, sequence, violation }) => {
     const commandLine = await faultyBuild(replacements);
     await expect(player.play(sequence, { commandLine, wanted: violation })).rejects.toThrow(violation);
-    // The same sequence passes with the protection, so the planted fault is the cause.
-    await expect(player.play(sequence)).resolves.toBeDefined();
   });
 });

@@ -1,41 +1,51 @@
-/**
- * Plays as many sequences of playbooks as fit into 20 minutes, and at least 300 on slow cores. KEYFERRY_SEARCH_SEED
- * repeats a search. With KEYFERRY_SEARCH_MINUTES, the search takes another time, and the number of sequences that it
- * must reach changes with it.
- */
-import { randomInt } from 'node:crypto';
-import { expect, it, onTestFinished } from 'vitest';
+/** Plays each job without a disturbance, and the same generated sequences in every run. */
+import { afterAll, expect, it } from 'vitest';
+import { SEED } from '../support/runner/seed.ts';
 import { playbookSequences } from './generator.ts';
+import { migrationSequences } from './migration-generator.ts';
 import { Player } from './player.ts';
-import { destroying, requireNoFailure, search } from './search.ts';
+import { type Passed, requireNoFailure, search } from './search.ts';
+import { THEMES } from './themes.ts';
 
-const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? randomInt(2 ** 31));
-const MINUTES = Number(process.env.KEYFERRY_SEARCH_MINUTES ?? 20);
-/** This makes 300 sequences in 20 minutes. */
-const MIN_SEQUENCES_PER_MINUTE = 15;
-/** The time to shorten a sequence that fails. */
-const SPARE_MINUTES = 30;
-/** A test must pass on cores that are this many times slower. */
-const SLOWER = 10;
+const SEQUENCES = 60;
 
-it(
-  'loses nothing, and promises nothing false, in a long search',
-  async () => {
-    const player = new Player();
-    onTestFinished(() => player.remove());
-    process.stdout.write(`The search has the seed ${SEED}.\n`);
-    const end = performance.now() + MINUTES * 60_000;
-    const result = await search(player, {
-      sequences: playbookSequences(),
-      seed: SEED,
-      isEnough: ({ length }) => length >= MIN_SEQUENCES_PER_MINUTE * MINUTES && performance.now() > end,
-    });
-    const { passed } = result;
-    process.stdout.write(
-      `Seed ${SEED}: ${passed.length} sequences passed, and ${destroying(passed)} of them destroyed an old key rightly.\n`,
-    );
-    requireNoFailure(result, SEED);
-    expect(destroying(passed)).toBeGreaterThanOrEqual(passed.length / 3);
+const player = new Player();
+afterAll(() => player.remove());
+
+it('destroys every old key of every kind when the operator follows the overview', async () => {
+  const outcome = await player.play({ theme: 'everything', victim: 'aes', start: 0, steps: ['finish'] });
+  expect(outcome).toMatchObject({ destroyed: 6, left: 0 });
+});
+
+it.each([
+  ['files', 2],
+  ['lists', 3],
+  ['moved-files', 1],
+  ['to-fips', 1],
+  ['adoption', 2],
+  ['to-vault', 2],
+  ['to-yubihsm', 2],
+  ['to-kms', 0],
+  ['escrow', 2],
+  ['from-yubihsm', 2],
+  ['from-vault', 0],
+  ['replace-in-vault', 2],
+  ['replace-in-kms', 0],
+  ['from-file', 0],
+] as const)('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {
+  const { recipe, keys } = THEMES[theme];
+  const outcome = await player.play({ theme, victim: 'aes', start: recipe.length, steps: ['check'] });
+  expect(outcome.left).toBe(keys.length - destroyed);
+  expect(outcome.canGo).toBe(true);
+});
+
+it.each([
+  ['playbooks', playbookSequences, false],
+  ['migrations', migrationSequences, true],
+])(
+  'loses nothing, and promises nothing false, in generated sequences of %s',
+  async (_name, generate, comparesScreens) => {
+    const isEnough = (passed: readonly Passed[]): boolean => passed.length >= SEQUENCES;
+    requireNoFailure(await search(player, { sequences: generate(), seed: SEED, isEnough, comparesScreens }), SEED);
   },
-  (SLOWER * MINUTES + SPARE_MINUTES) * 60_000,
 );

@@ -17,8 +17,6 @@ export interface SearchOptions extends PlayOptions {
   readonly seed: number;
   /** Is asked before each sequence. */
   readonly isEnough: (passed: readonly Passed[]) => boolean;
-  /** With this function, the search goes on after a failure, and shortens the first one at its end. */
-  readonly onFailure?: (failure: Failure) => void;
 }
 
 export interface SearchResult {
@@ -31,17 +29,14 @@ const BATCH = 100;
 
 export async function search(player: Player, options: SearchOptions): Promise<SearchResult> {
   const passed: Passed[] = [];
-  let first: Failure | null = null;
   for (let seed = options.seed; ; seed += 1) {
     // With a bias, the first sequences would prefer the first choices of the generator.
     for (const sequence of fc.sample(options.sequences, { seed, numRuns: BATCH, unbiased: true })) {
-      if (options.isEnough(passed) || (first !== null && options.onFailure === undefined))
-        return { passed, failure: first && (await shorten(player, first, options)) };
+      if (options.isEnough(passed)) return { passed, failure: null };
       try {
         passed.push({ ...(await player.play(sequence, options)), sequence });
       } catch (error) {
-        first ??= { sequence, error };
-        options.onFailure?.({ sequence, error });
+        return { passed, failure: await shorten(player, { sequence, error }, options) };
       }
     }
   }

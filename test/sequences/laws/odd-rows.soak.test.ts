@@ -1,10 +1,4 @@
-/** Plays half of the rows under the four laws. Another core can play even-rows.soak.test.ts meanwhile. */
-import { describeLaws } from './describe-laws.ts';
-import { ROWS } from './features.ts';
+/** Plays half of a shard's rows under laws 1 to 5. Another core can play even-rows.soak.test.ts meanwhile. */
+import { describeRowsOfShard } from './soak-rows.ts';
 
-const MIN_STATES = 500;
-
-describeLaws(
-  ROWS.filter((_row, index) => index % 2 === 1),
-  MIN_STATES,
-);
+describeRowsOfShard(1);

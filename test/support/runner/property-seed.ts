@@ -1,4 +1,5 @@
-/** Gives all property tests a fixed seed, so that a commit always gets one result. The soak tests draw theirs. */
+/** Gives all property tests their seed. */
 import fc from 'fast-check';
+import { SEED } from './seed.ts';
 
-if (process.env.KEYFERRY_TEST_SIZE !== 'full') fc.configureGlobal({ seed: 1 });
+fc.configureGlobal({ seed: SEED });

@@ -6,13 +6,14 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The ends of paths. `.ci/run` prints the time of each file: add a file that takes more than a minute. */
 const SLOWEST = [
+  '.night.test.ts',
   '.soak.test.ts',
   ...[
+    'sequences/pinned',
     'recovery/crashes',
     'cli/package',
     'manual/commands',
     'secrets',
-    'sequences/search',
     'integration/several-computers/workers',
     'integration/several-computers/sick-workers',
     'integration/device-hosts/hosts',

@@ -1,0 +1,28 @@
+/** Divides the soak tests into shards, each of which must take at most 40 minutes on two cores. */
+
+export interface Shard {
+  readonly name: string;
+  /** A file belongs to the first pattern that fits its path below `test/`. */
+  readonly files: RegExp;
+  /** Shards with the same pattern each play their own part of the rows. The first part is 0. */
+  readonly part?: number;
+}
+
+const ROWS_OF_LAWS = /^sequences\/laws\/\w+-rows\.soak/;
+export const PARTS_OF_LAWS = 4;
+
+export const SHARDS: readonly Shard[] = [
+  ...Array.from({ length: PARTS_OF_LAWS }, (_, part) => ({ name: `laws-${part + 1}`, files: ROWS_OF_LAWS, part })),
+  { name: 'sequences', files: /^sequences\// },
+  { name: 'crashes', files: /^recovery\/(crashes|\w+-trials)/ },
+  { name: 'recovery', files: /^recovery\// },
+  { name: 'computers', files: /^integration\/(several-computers|device-hosts)\// },
+  { name: 'integration', files: /^integration\// },
+  { name: 'modules', files: /^(modules|applications)\// },
+  { name: 'release', files: /^(release|manual)\/|^cli\/package/ },
+  { name: 'others', files: /^/ },
+];
+
+export function isInShard(path: string, shard: Shard): boolean {
+  return SHARDS.find(({ files }) => files.test(path))?.files === shard.files;
+}

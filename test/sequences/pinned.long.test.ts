@@ -1,0 +1,55 @@
+/** Plays every sequence that has once shown a loss, and those after which the screens have contradicted each other. */
+
+import { afterAll, describe, expect, it } from 'vitest';
+import { everyNth } from '../support/runner/sizes.ts';
+import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
+import { PLANTED_FAULTS } from './planted-faults.ts';
+import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';
+import { Player } from './player.ts';
+
+const player = new Player();
+afterAll(() => player.remove());
+
+describe('sequences of commands and accidents', () => {
+  it.each(PINNED_SEQUENCES)('loses nothing when $name', async ({ name: _name, left, ...sequence }) => {
+    expect((await player.play(sequence)).left).toBe(left);
+  });
+
+  it.each([...PLANTED_FAULTS, ...DESTRUCTIONS, ...MIGRATION_FAULTS])(
+    'does not find that $name',
+    async ({ sequence }) => {
+      await expect(player.play(sequence)).resolves.toBeDefined();
+    },
+  );
+
+  it.each(everyNth(3, CONTRADICTIONS))(
+    'gives one answer on all screens when $name',
+    async ({ name: _name, ...sequence }) => {
+      await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
+    },
+  );
+
+  it('names no end of the waiting time for a key that is needed again', async () => {
+    const steps = [
+      'edit consent add wrap,unwrap',
+      'migrate',
+      'retire 1',
+      'retire 2',
+      'wait',
+      'sign 3',
+      'edit consent remove',
+    ];
+    const sequence = {
+      theme: 'to-yubihsm',
+      victim: 'kek',
+      start: 0,
+      steps: [...steps, 'resume retire', 'check'],
+    } as const;
+    expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 1 });
+  });
+
+  it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {
+    const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
+    expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);
+  });
+});
