@@ -30,6 +30,8 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   const entry = ledger.find(record);
   if (uses.length > 0 && entry?.isStatedUnused !== true) return refuse(whyWorking(record, entry));
   const retirement = outOfService(entry);
+  if (retirement === undefined && entry?.workedAt !== undefined)
+    return refuse(`it was seen working on ${dayOf(entry.workedAt)}; repeat step 2, which starts a new waiting time`);
   if (retirement === undefined)
     return refuse(
       'no run in this state directory has retired it; use the state directory of the run that did, or run stop-decrypting here, which starts the waiting time today',

@@ -186,6 +186,9 @@ export const newer = <Known extends Dated>(known: Known | undefined, next: Known
 export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
   step !== undefined && step.state !== 'restored';
 
+/** The clocks of computers that share a journal may differ by this much. */
+const MAX_CLOCK_SKEW_MS = 3_600_000;
+
 const NONE: readonly never[] = [];
 
 /** The fields of `KeyEntry` that are stored in columns. */
@@ -268,6 +271,10 @@ export class KeyEntry {
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */
   declare hasAmbiguousName: true | undefined;
+  /** When somebody last saw the key with a use, after step 2 had switched it off. */
+  declare workedAt: number | undefined;
+  /** The later runs of step 2 that have found the key switched off, oldest first. */
+  declare foundOff: readonly SwitchOff[] | undefined;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
   /** The uses that the key had when somebody last saw it. */
@@ -371,6 +378,7 @@ export class KeyEntry {
     const { fingerprint } = view.locator;
     if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
     this.noteUses(view.uses);
+    if (view.uses.length > 0) this.noteWorking(at);
     if (at < this.seenAt) return;
     this.seenAt = at;
     this.kind = sharedText(view.kind);
@@ -385,6 +393,13 @@ export class KeyEntry {
     const mayLackUses = isRetiring || this.#mayHaveBeenOff(at);
     this.uses = sharedUses(view.uses, mayLackUses ? this.uses : NONE);
     if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
+  }
+
+  /** A sighting that seems to lie in the future had a fast clock, and may be from before step 2. */
+  noteWorking(at: number): void {
+    const { decryption, workedAt = 0 } = this;
+    if (isOff(decryption) && at > Math.max(decryption.at, workedAt) && at <= Date.now() + MAX_CLOCK_SKEW_MS)
+      this.workedAt = at;
   }
 
   /** A run is read together with its rollback, so a use that is restored now may have been off at an earlier time. */

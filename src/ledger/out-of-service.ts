@@ -3,7 +3,7 @@
  * that it is unused. The waiting time, rollbacks, the screens and the gate all ask here, so that a guard holds for both
  * kinds of keys.
  */
-import type { Dated, KeyEntry } from './entry.ts';
+import type { Dated, KeyEntry, SwitchOff } from './entry.ts';
 
 export interface OutOfService extends Dated {
   readonly how: 'switched-off' | 'stated';
@@ -13,14 +13,16 @@ export interface OutOfService extends Dated {
   readonly isDisputed: boolean;
 }
 
-/** Returns undefined before step 2, after its rollback, and if people have removed their statement. */
+/**
+ * Returns undefined before step 2, after its rollback, if people have removed their statement, and if the key was seen
+ * working since.
+ */
 export function outOfService(entry: KeyEntry | undefined): OutOfService | undefined {
   if (entry === undefined) return undefined;
-  const { unused, decryption } = entry;
+  const { unused } = entry;
   const isStated = unused !== undefined && !unused.isWithdrawn && !hasRemovedStatement(entry);
-  const isSwitchedOff = decryption !== undefined && decryption.state !== 'restored';
-  const step = isStated ? unused : decryption;
-  if (step === undefined || !(isStated || isSwitchedOff)) return undefined;
+  const step = isStated ? unused : switchOffInForce(entry);
+  if (step === undefined) return undefined;
   return {
     how: isStated ? 'stated' : 'switched-off',
     by: step.by,
@@ -28,6 +30,14 @@ export function outOfService(entry: KeyEntry | undefined): OutOfService | undefi
     isOver: step.isOver,
     isDisputed: isStated && entry.objection?.finding === 'in-use',
   };
+}
+
+/** Nobody knows how long a key has worked after it was seen working, so only the next step 2 starts a new wait. */
+function switchOffInForce({ decryption, workedAt = 0, foundOff = [] }: KeyEntry): SwitchOff | undefined {
+  if (decryption === undefined || decryption.state === 'restored') return undefined;
+  if (decryption.at >= workedAt) return decryption;
+  // Such a run calls no device. Only its plan has seen that the key is off.
+  return foundOff.find(({ by, at }) => (by.plannedAt ?? at) > workedAt);
 }
 
 /** A destroyed key keeps the statement on which it was destroyed. */

@@ -20,7 +20,11 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
   const fact = { by, at };
   for (const each of by.devices) ledger.noteName(each);
   if (kind === 'refusal') {
-    for await (const line of lines()) if ('key' in line) ledger.findOrNamesake(line.key)?.lose(others, at);
+    for await (const line of lines()) {
+      if (!('key' in line)) continue;
+      ledger.findOrNamesake(line.key)?.lose(others, at);
+      if (line.key.uses.length > 0) ledger.find(line.key)?.noteWorking(at);
+    }
     ledger.knownAt = Math.max(ledger.knownAt, at);
     return;
   }
@@ -62,6 +66,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
     const entry = sightings.entryOf(view, at);
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');
+    if (line.workedAt !== undefined) entry.noteWorking(line.workedAt);
     if (isComplete) entry.isCertified = line.isCertified;
     if (line.isTrustAnchor) entry.isTrustAnchor = true;
     if (result !== undefined) addResult(ledger, { entry, view }, result, fact);

@@ -62,6 +62,8 @@ export type ListedObject =
       readonly isCertified: boolean;
       /** Only in a check: set if the key has a CA certificate or a self-signed one. */
       readonly isTrustAnchor?: true;
+      /** See KeyEntry. A record replaces an earlier one that may have seen the key working, so it passes this on. */
+      readonly workedAt?: number | undefined;
     }
   | { readonly other: Omit<OtherObject, 'owners'> };
 

@@ -667,9 +667,13 @@ class RunFacts {
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       if (ending !== 'found' && this.#lacksSwitch(name as Fact, stored)) continue;
-      // An earlier run knows since when the uses are off.
-      if (ending === 'found' && isOff(entry[field])) continue;
       const at = stored.at ?? fact.at;
+      // An earlier run knows since when the uses are off, unless a record shows that they were on again meanwhile.
+      if (ending === 'found' && isOff(entry[field])) {
+        const found = { by: fact.by, at, state: 'found', isOver: this.#record.isOver } as const;
+        if (field === 'decryption') entry.foundOff = [...(entry.foundOff ?? []), found];
+        continue;
+      }
       // Step 2 finds nothing to do for a key that only signs. After a rollback of step 1, that key is in use again.
       if (ending === 'found' && entry.encryption?.state === 'restored' && entry.encryption.at > at) continue;
       const state: SwitchOff['state'] = ending === 'done' ? 'off' : ending === 'found' ? 'found' : 'restored';

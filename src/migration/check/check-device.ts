@@ -113,7 +113,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     const digests = certificates.takenBy(record.locator).map(({ digest }) => digest ?? '');
     const result = await check.judgeKey(record, digests);
     const chains = certificates.chainsOf(record.locator);
-    const object = { key: viewOf(record), isCertified: chains.length > 0, result };
+    const { workedAt } = ledger.find(record) ?? {};
+    const object = { key: viewOf(record), isCertified: chains.length > 0, result, ...(workedAt && { workedAt }) };
     const isTrustAnchor = chains.some(({ role }) => role?.isAuthority || role?.isSelfSigned);
     return check.keepIfNamed(record, isTrustAnchor ? { ...object, isTrustAnchor } : object);
   };

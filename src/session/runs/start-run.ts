@@ -57,7 +57,7 @@ export async function start(
   const { bound, run, plan, stale, finished } = ready;
   const refusal = refusalOf(plan.head, options);
   if (refusal !== null) {
-    await recordRefusal(options.home, plan);
+    await recordRefusal(options.home, plan, bound.ledger);
     throw refusal;
   }
   if (plan.head.exposesPlaintext && !options.allowPlaintext) {

@@ -15,7 +15,7 @@ import type { BoundPlaybook } from './bound-playbook.ts';
 /** Does nothing for a plan that has read no device. */
 export async function takeInventory(
   home: string,
-  { inventory, devices }: BoundPlaybook,
+  { inventory, devices, ledger }: BoundPlaybook,
   plan: PlanHead,
 ): Promise<void> {
   const source = [...devices.values()].find(({ description }) => description.serial === plan.inventory?.serial);
@@ -28,7 +28,11 @@ export async function takeInventory(
   function* lines(): Iterable<RecordLine> {
     for (const record of keys ?? []) {
       const key = { ...viewOf(record), locator: { ...record.locator, fingerprint: null } };
-      yield { key, isCertified: certificates.chainsOf(record.locator).length > 0 };
+      yield {
+        key,
+        isCertified: certificates.chainsOf(record.locator).length > 0,
+        workedAt: ledger.find(record)?.workedAt,
+      };
     }
     for (const { owners: _owners, ...other } of lone) yield { other };
   }
