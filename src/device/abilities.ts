@@ -6,6 +6,7 @@
 import type { KeyRecord, KeyRef } from '../keys/key-record.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
+import type { SiteAnswer } from './receipts.ts';
 import type { Surroundings } from './twin.ts';
 
 export type Abilities = TestsLimits &
@@ -16,6 +17,7 @@ export type Abilities = TestsLimits &
   EncryptsData &
   HoldsKeks &
   ReadsSamples &
+  ShowsPaddings &
   CarriesKeys &
   TriesRoutes &
   StaysOpen &
@@ -153,16 +155,24 @@ export interface SampleResult {
   readonly failure?: string;
 }
 
+/** For a device that takes no throw-away key. */
+export interface ShowsPaddings {
+  /** Returns the paddings with which this RSA key decrypts now, or null if the device does not show them. */
+  paddingsOf?(key: KeyRef): Promise<ShownPaddings | null>;
+}
+
+export interface ShownPaddings {
+  /** The names that manifests use. */
+  readonly paddings: readonly string[];
+  /** True if the key has opened a sample in each padding. False if the device only reports them as switched on. */
+  readonly isTried: boolean;
+}
+
 /** The device is a folder with wrapped keys. It knows only by receipts which keys the other site has. */
 export interface CarriesKeys {
   folder(): Promise<FolderFacts>;
-  /**
-   * Returns when the newest receipt for a copy of this key was asked for, in milliseconds since the epoch, or 0 if
-   * nobody has asked. Null: there is no copy.
-   */
-  confirmedAt(key: KeyRef): Promise<number | null>;
-  /** True if a signed receipt says that the other site has the key. */
-  hasReceipt(key: KeyRef): Promise<boolean>;
+  /** Returns null if no file of the folder has the material of this key. */
+  answerAbout(key: KeyRef): Promise<SiteAnswer | null>;
 }
 
 export const carriesKeys = (device: Partial<CarriesKeys>): device is CarriesKeys => device.folder !== undefined;

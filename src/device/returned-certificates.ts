@@ -41,6 +41,9 @@ export type Demand = X509Certificate | Request;
 
 export const parsed = ({ der }: Certificate): X509Certificate => new X509Certificate(der);
 
+export const hasPublicKey = ({ der }: Certificate, spki: Uint8Array): boolean =>
+  Buffer.compare(certificateFields(der).publicKey, spki) === 0;
+
 export const withIssuers = ({ certificates, issuers = [] }: Certificates): readonly Certificate[] => [
   ...certificates,
   ...issuers,

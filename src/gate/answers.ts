@@ -42,6 +42,8 @@ export interface Open {
   readonly file?: string;
   /** The differences of a new certificate from its request, by their names in `allow_changed`. */
   readonly changed?: readonly string[];
+  /** The uses that the copy lacks, if only this need knows of them. */
+  readonly lost?: readonly string[];
   /** True if step 2 takes the key only with a new text in the input `unused`. */
   readonly needsNewStatement?: true;
 }

@@ -3,29 +3,33 @@
  * successor. Every key that a substitute relies on is read from its device during the
  * search.
  */
+
 import { carriesKeys } from '../device/abilities.ts';
 import { type BoundDevice, isKind } from '../device/adapter.ts';
+import { type ExaminedCopy, whyStale } from '../device/receipts.ts';
 import { idleUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
 import { UNSPENT_USES } from '../keys/restrictions.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import { FINDINGS, type Finding } from '../ledger/findings.ts';
 import type { KeyComparison } from '../proof/evidence.ts';
-import { hasCode, hasMaterial, materialOf, onCode, readIfThere, refOn, saltBytes } from '../proof/material.ts';
+import { hasCode, hasMaterial, materialOf, onCode, readIfThere, refOn } from '../proof/material.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { lostUsers } from './lost-users.ts';
+import { lostUsers, usersOf } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
 import { isRotatedAway, rotationOn } from './rotated-successor.ts';
 import {
   type Basis,
   type FoundCopy,
+  type FoundReceipt,
   hasCopy,
   isServiceCopy,
   type NoSubstitute,
   noSubstitute,
+  placeOf,
   type Substitute,
 } from './substitute.ts';
-import { lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
+import { type KeyState, lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -206,29 +210,31 @@ async function judgeCandidate(
   if (copy === null) return null;
   if (match?.isSame === false || copy === undefined)
     return noSubstitute('other-key', `the key with its name on ${name} has other material`);
-  const expected = {
-    uses: old.uses.filter((use) => !idleUses(old.record).includes(use)),
-    restrictions: old.record.restrictions,
-    lostUsers: await usersWithout(search, holder, key),
-  };
+  const users = await usersWithout(search, holder, key);
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
-  const weakness = weaknessOf(copy, expected, allowed);
+  const { weakness, waived } = compareUses(old, copy, users, allowed);
   const same = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
   const weak = weakness && { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
   // If nothing proves that this key is the copy, consent to its lost uses would not help, so they are not reported.
   if (same.kind === 'none')
     return weak === null || weak.lost !== undefined ? same : noSubstitute(weak.finding, weak.reason);
-  const waived = waivedLosses(copy, expected, allowed);
   const isService = known?.kind === 'service-copy';
   const substitute = { on: index, locator: copy.locator, record: copy, waived, isService, ...same };
   if (weak === null) return substitute;
   if (copy.unusableState !== undefined) return noSubstitute(weak.finding, weak.reason);
   if (weak.lost === undefined) return { ...substitute, ...weak, copy: undefined, salt: undefined };
-  return { ...substitute, ...weak, unshared: lacksUser(expected.lostUsers, allowed) ? key.locator : undefined };
+  return { ...substitute, ...weak, unshared: lacksUser(users, allowed) ? key.locator : undefined };
+}
+
+/** Compares the uses, users and restrictions of a copy with those of the old key, wherever that copy was read. */
+function compareUses(old: OldKey, copy: KeyState, users: readonly string[], allowed: readonly string[]) {
+  const uses = old.uses.filter((use) => !idleUses(old.record).includes(use));
+  const expected = { uses, restrictions: old.record.restrictions, lostUsers: users };
+  return { weakness: weaknessOf(copy, expected, allowed), waived: waivedLosses(copy, expected, allowed) };
 }
 
 async function usersWithout(search: SubstituteSearch, holder: BoundDevice, key: KeyRef): Promise<readonly string[]> {
-  return search.ignoresUsers ? [] : await lostUsers(search.old, holder, key);
+  return search.ignoresUsers ? [] : await lostUsers(search.old, holder.description, () => usersOf(holder, key));
 }
 
 const lacksUser = (users: readonly string[], allowed: readonly string[]): boolean =>
@@ -335,18 +341,15 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
   return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, waived };
 }
 
-async function receiptOn(index: DeviceIndex, { old, confirmedSince }: SubstituteSearch): Promise<Substitute | null> {
-  const folder = index.bound;
-  const { device, settings, description } = folder;
-  const key = { ...refOn(old.bound, old.record.locator), record: old.record };
-  const askedAt = (await device.confirmedAt?.(key)) ?? null;
-  if (askedAt === null) return null;
-  if (!(await device.hasReceipt?.(key)))
-    return noSubstitute('unconfirmed', `${settings.name} has no signed receipt for it`);
-  const packing = old.entry?.packings.find(
-    ({ locator, state }) => locator.serial === description.serial && state === 'holds',
-  );
-  const isSame = await isPacked(folder, old, packing);
+async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<Substitute | null> {
+  const { old, confirmedSince } = search;
+  const { device, settings, description } = index.bound;
+  const answer = await device.answerAbout?.({ ...refOn(old.bound, old.record.locator), record: old.record });
+  if (!answer) return null;
+  if (!answer.isConfirmed) return noSubstitute('unconfirmed', answer.reason);
+
+  const { examined, fingerprint } = answer;
+  const isSame = await old.wasSourceOf({ by: { salt: description.salt ?? '' }, source: fingerprint });
   if (isSame === false)
     return noSubstitute('other-key', `the receipt in ${settings.name} is for another key with its name`);
   if (isSame === null)
@@ -354,34 +357,36 @@ async function receiptOn(index: DeviceIndex, { old, confirmedSince }: Substitute
       'not-comparable',
       `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
     );
-  if (confirmedSince === undefined || Math.max(askedAt, packing?.at ?? 0) >= confirmedSince)
-    return {
-      kind: 'receipt',
-      on: index,
-      finding: 'confirmed',
-      reason: `${settings.name} has a receipt for it`,
-      basis: 'receipt',
-    };
-  const day = new Date(confirmedSince).toISOString().slice(0, 10);
-  return noSubstitute(
-    'unconfirmed',
-    `nobody was asked since ${day} whether its copy still exists; ask with handover-6-ask`,
+  if (examined?.isSimulated && old.bound.description.trust !== 'simulated')
+    return noSubstitute(
+      'simulated',
+      'the device at the other site is simulated, so its key proves nothing for a real one',
+    );
+
+  const packing = old.entry?.packings.find(
+    ({ locator, state }) => locator.serial === description.serial && state === 'holds',
   );
+  const stale = confirmedSince === undefined ? null : whyStale(answer, confirmedSince, packing?.at);
+  if (stale !== null) return noSubstitute('unconfirmed', stale);
+
+  const reason = `${settings.name} has a receipt for it`;
+  const receipt = { kind: 'receipt', basis: 'receipt', finding: 'confirmed', on: index, reason, examined } as const;
+  return examined === undefined ? receipt : await withUsesCompared(receipt, examined, search);
 }
 
-/**
- * A folder stores no fingerprint of a secret that people could guess. For such a secret, only the run that packed it
- * has recorded a fingerprint.
- */
-async function isPacked(folder: BoundDevice, old: OldKey, packing: Arrival | undefined): Promise<boolean | null> {
-  const { salt = '', serial, capabilities } = folder.description;
-  const key = refOn(folder, { ...old.record.locator, serial });
-  const shown = await folder.device
-    .fingerprint({ key, salt: saltBytes(salt), methods: capabilities.fingerprints })
-    .catch(onCode('key-not-found', null))
-    // The folder has several versions of the key.
-    .catch(onCode('key-ambiguous', null));
-  const by = packing?.by ?? { run: null, salt, devices: [], differs: [], isWeak: false };
-  const source = shown ?? packing?.source ?? null;
-  return source === null ? null : await old.wasSourceOf({ by, source });
+async function withUsesCompared(
+  receipt: FoundReceipt,
+  examined: ExaminedCopy,
+  { old, ignoresUsers, allowedLosses = [] }: SubstituteSearch,
+): Promise<Substitute> {
+  const { restrictions, unusableState } = examined;
+  const attributes = Object.fromEntries(examined.uses.map((use) => [use, true]));
+  const users = ignoresUsers ? [] : await lostUsers(old, examined, async () => examined.users);
+  const { weakness, waived } = compareUses(old, { attributes, restrictions, unusableState }, users, allowedLosses);
+  if (weakness === null) return { ...receipt, waived };
+
+  const reason = `its copy ${placeOf(receipt)} ${weakness.reason}`;
+  return unusableState === undefined
+    ? { ...receipt, ...weakness, waived, reason }
+    : noSubstitute(weakness.finding, reason);
 }

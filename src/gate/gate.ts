@@ -9,14 +9,16 @@
  * | answers.ts | what a need can answer |
  * | what-stays.ts | what counts as a proof |
  * | at-risk.ts, substitute.ts, find-substitute.ts | how the gate finds a copy or successor |
+ * | examine-copy.ts | what a receipt says about a copy at another site |
  * | needs/ | what meets each need |
  *
  * If a device call fails, the gate throws the error and gives no answer.
  */
 
+import type { ExaminedCopy } from '../device/receipts.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { formsOfName } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, USAGE_ATTRIBUTES } from '../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { type Answer, open } from './answers.ts';
 import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
@@ -82,6 +84,11 @@ export class Gate {
   /** Returns the secret and private keys of a device that have this label, or this id in hex. */
   keysNamed(device: string, name: string): Promise<readonly Locator[]> {
     return this.#context.indexOf(device).named(formsOfName(name));
+  }
+
+  /** Returns what a receipt says about a copy. `packed` is its key in the folder of the handover. */
+  async examine(packed: Locator, copy: KeyRef): Promise<ExaminedCopy> {
+    return await (await import('./examine-copy.ts')).examineCopy(this.#context, packed, copy);
   }
 
   hasForeignNamesake(question: NameQuestion): Promise<boolean> {

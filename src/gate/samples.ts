@@ -3,7 +3,7 @@
  * with the number of keys or files. No trial decrypts data of the user.
  */
 import { createPublicKey, randomBytes } from 'node:crypto';
-import type { KekFacts, SampleRequest, SampleResult } from '../device/abilities.ts';
+import type { KekFacts, SampleRequest, SampleResult, ShownPaddings } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord, Usage } from '../keys/key-record.ts';
@@ -53,8 +53,8 @@ export class Samples {
     const result = await this.#withThrowAwayKey(key, algorithm, ivBytes);
     const exists = key.record.locator.serial === key.holder.description.serial;
     if (result.state !== 'unknown' || key.record.type !== 'rsa' || !exists) return result;
-    const isOpened = await this.#once(key, `itself ${key.record.bits} ${algorithm}`, () => opensItself(key, algorithm));
-    return isOpened ? { state: 'opened' } : result;
+    const own = await this.#once(key, `itself ${key.record.bits} ${algorithm}`, () => opensItself(key, algorithm));
+    return own.state === 'unknown' ? result : own;
   }
 
   /** False only if the old key certainly could not decrypt with this padding. The key itself is not used. */
@@ -63,13 +63,26 @@ export class Samples {
     if (device.readSamples !== undefined) return (await this.#withThrowAwayKey(old, padding)).state !== 'refused';
     const documented = SERVICE_PADDINGS[description.adapter];
     if (documented !== undefined) return documented.includes(padding);
-    const facts = await this.factsOf(old);
+    const shown = await this.paddingsOf(old);
+    if (shown !== null) return shown.paddings.includes(padding);
+    const facts = await this.#factsOf(old);
     if (facts?.permits !== undefined) return facts.permits.includes(padding);
     if (facts === undefined || facts.problem !== undefined || facts.serviceFormat !== undefined) return true;
     return facts.opens.includes(padding);
   }
 
-  factsOf(key: TriedKey): Promise<KekFacts | undefined> {
+  /** Returns null if the device does not show them. That leaves a need open, which loses nothing. */
+  paddingsOf(key: TriedKey): Promise<ShownPaddings | null> {
+    const { holder, record } = key;
+    const ref = refOn(holder, { ...record.locator, fingerprint: null });
+    const ask = async (): Promise<ShownPaddings | null> => (await holder.device.paddingsOf?.(ref)) ?? null;
+    return this.#once(key, `paddings ${record.bits}`, ask).catch((error: unknown) => {
+      if (error instanceof KeyferryError && error.scope === 'item') return null;
+      throw error;
+    });
+  }
+
+  #factsOf(key: TriedKey): Promise<KekFacts | undefined> {
     const { holder, record } = key;
     return this.#once(key, 'facts', async () => await holder.device.describeKek?.(refOn(holder, record.locator)));
   }
@@ -105,20 +118,20 @@ const operationsOf = ({ uses }: TriedKey): SampleRequest['operations'] =>
   (['decrypt', 'unwrap'] as const).filter((operation) => uses.includes(operation));
 
 /** For a device without throw-away keys: the key decrypts random bytes that its public key has encrypted. */
-async function opensItself({ holder, record }: TriedKey, algorithm: string): Promise<boolean> {
+async function opensItself({ holder, record }: TriedKey, algorithm: string): Promise<SampleResult> {
   const { device, description } = holder;
-  if (Object.hasOwn(SERVICE_PADDINGS, description.adapter)) return false;
+  if (Object.hasOwn(SERVICE_PADDINGS, description.adapter)) return UNTRIED;
   const key = refOn(holder, { ...record.locator, fingerprint: null });
   try {
-    if ((await device.describeKek?.(key))?.opens.includes(algorithm) !== true) return false;
+    if ((await device.describeKek?.(key))?.opens.includes(algorithm) !== true) return UNTRIED;
     const publicKey = createPublicKey({ key: Buffer.from(await device.publicKey(key)), type: 'spki', format: 'der' });
     const [content, none] = [randomBytes(32), new Uint8Array(0)];
     const bytes = wrapUnderRsa(algorithm, publicKey, content);
     const opened = bytes && (await device.openDataKey?.({ key, algorithm, bytes, iv: none, aad: none }));
-    return content.equals(opened ?? none);
+    return { state: content.equals(opened ?? none) ? 'opened' : 'refused' };
   } catch (error) {
     // The need stays open, which loses nothing.
-    if (error instanceof KeyferryError && error.scope === 'item') return false;
+    if (error instanceof KeyferryError && error.scope === 'item') return { state: 'refused' };
     throw error;
   }
 }

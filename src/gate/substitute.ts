@@ -1,5 +1,7 @@
 /** The result of the search for a substitute for an old key: a copy, a successor, a receipt, or none of them. */
+
 import { isKind } from '../device/adapter.ts';
+import type { ExaminedCopy } from '../device/receipts.ts';
 import type { KeyRecord, Locator } from '../keys/key-record.ts';
 import type { Finding } from '../ledger/findings.ts';
 import type { DeviceIndex } from './device-index.ts';
@@ -29,7 +31,7 @@ interface Found extends Judged {
 
 /** A key that works, whatever uses or restrictions it lacks. */
 interface FoundKey extends Found {
-  /** Absent if the basis is `left-to-run`. */
+  /** Absent if the basis is `left-to-run` or `receipt`. */
   readonly locator?: Locator;
   /** The uses, users and restrictions that it lacks with consent. */
   readonly waived?: readonly string[];
@@ -57,8 +59,11 @@ export interface FoundSuccessor extends FoundKey {
   readonly kind: 'successor';
 }
 
-export interface FoundReceipt extends Found {
+/** A copy that was examined at another site. */
+export interface FoundReceipt extends FoundKey {
   readonly kind: 'receipt';
+  /** Undefined for a receipt of release 0.5.0 or earlier. The search returns one only for the loss of a use. */
+  readonly examined: ExaminedCopy | undefined;
 }
 
 export interface NoSubstitute extends Judged {
@@ -85,6 +90,10 @@ export const hasCopyOnHsm = (substitute: Substitute): boolean =>
 
 export const recordOfCopy = (substitute: Substitute): KeyRecord | undefined =>
   substitute.kind === 'copy' ? substitute.record : undefined;
+
+/** Says where a copy or successor is, for the middle of a sentence. */
+export const placeOf = ({ kind, on }: Pick<FoundSubstitute, 'kind' | 'on'>): string =>
+  kind === 'receipt' ? 'at the other site' : `on ${on.bound.settings.name}`;
 
 /** AWS KMS gives no material out, so a key that it shares with another device was imported. */
 export const isImportedCopy = (substitute: Substitute): boolean =>

@@ -4,7 +4,7 @@ import { FINDINGS } from '../ledger/findings.ts';
 import type { Answer, Open } from './answers.ts';
 import type { KeyAtRisk, ObjectAtRisk } from './at-risk.ts';
 import type { NeedName } from './needs.ts';
-import { type FoundCopy, isFoundKey, recordOfCopy, type Substitute } from './substitute.ts';
+import { type FoundCopy, recordOfCopy, type Substitute } from './substitute.ts';
 
 export type Answers = Partial<Record<NeedName, Answer>>;
 
@@ -32,13 +32,13 @@ export function verdictOf(atRisk: ObjectAtRisk, answers: Answers, blocking: Need
   }
   const { substitute } = atRisk;
   const { copy, salt } = substitute.kind === 'copy' ? substitute : {};
-  const { lost, unshared } = isFoundKey(substitute) ? substitute : {};
+  const { lost, unshared } = substitute.kind === 'none' ? {} : substitute;
   const common = { copy, salt, lost, unshared, isBlocked, answers, refutes: refutesLedger(atRisk) };
   if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(substitute, answers) };
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
   const { reason, file } = refusal.changed === undefined ? (files ?? refusal) : { ...files, reason: refusal.reason };
-  return { ...common, finding: refusal.finding, reason, file, changed: refusal.changed };
+  return { ...common, finding: refusal.finding, reason, file, changed: refusal.changed, lost: refusal.lost ?? lost };
 }
 
 const ifOpen = (answer: Answer | undefined): Open | undefined => (answer?.state === 'open' ? answer : undefined);
@@ -59,7 +59,8 @@ function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'f
 }
 
 function refutesLedger({ context, stays, question, substitute }: KeyAtRisk): boolean {
-  if (!FINDINGS[substitute.finding].refutes || (isFoundKey(substitute) && substitute.lost !== undefined)) return false;
+  if (!FINDINGS[substitute.finding].refutes || (substitute.kind !== 'none' && substitute.lost !== undefined))
+    return false;
   const searched = stays.devices.map(({ bound }) => bound.description.serial);
   const arrivals = context.ledger.findOrNamesake(question.record)?.arrivals ?? [];
   return arrivals.some(({ state, locator }) => state === 'holds' && searched.includes(locator.serial));

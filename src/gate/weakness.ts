@@ -9,6 +9,9 @@ import { impossibleUses } from '../keys/idle-uses.ts';
 import type { KeyRecord, Usage } from '../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
 
+/** A copy or successor, as its device or a receipt describes it. */
+export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;
+
 interface Expected extends Pick<KeyRecord, 'restrictions'> {
   readonly uses: readonly Usage[];
   /** The users who have the old key and lack the copy, by their names in `allow_lost`. */
@@ -43,24 +46,24 @@ export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings
 }
 
 /** Returns the names in `allow_lost` of all that the key lacks. */
-export const lossesOf = (key: KeyRecord, expected: Expected): readonly string[] => [
+export const lossesOf = (key: KeyState, expected: Expected): readonly string[] => [
   ...lackedUses(key, expected),
   ...lackedRestrictions(key, expected),
 ];
 
-function lackedUses(copy: KeyRecord, { uses, lostUsers = [] }: Expected): readonly string[] {
+function lackedUses(copy: KeyState, { uses, lostUsers = [] }: Expected): readonly string[] {
   return [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
 }
 
 /** Two values that cannot be read are not known to be equal. */
-function lackedRestrictions(copy: KeyRecord, { restrictions = {} }: Expected): ReturnType<typeof namesOf> {
+function lackedRestrictions(copy: KeyState, { restrictions = {} }: Expected): ReturnType<typeof namesOf> {
   return namesOf(restrictions).filter(
     (each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each],
   );
 }
 
 /** Returns the names in `allowed` that the copy really lacks. */
-export function waivedLosses(copy: KeyRecord, expected: Expected, allowed: readonly string[]): readonly string[] {
+export function waivedLosses(copy: KeyState, expected: Expected, allowed: readonly string[]): readonly string[] {
   return lossesOf(copy, expected).filter((name) => allowed.includes(name));
 }
 
@@ -68,7 +71,7 @@ export function waivedLosses(copy: KeyRecord, expected: Expected, allowed: reado
  * `allowed` lists the uses and restrictions that the copy may lack. If the device of the copy does not report a use,
  * that use counts as lost.
  */
-export function weaknessOf(copy: KeyRecord, expected: Expected, allowed: readonly string[]): Weakness | null {
+export function weaknessOf(copy: KeyState, expected: Expected, allowed: readonly string[]): Weakness | null {
   if (copy.unusableState !== undefined)
     return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
   const { restrictions = {} } = expected;

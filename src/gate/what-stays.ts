@@ -74,6 +74,12 @@ export class WhatStays {
     return new Proof(basis, `${name} has its ${key}, ${EVIDENCE[basis]}`);
   }
 
+  /** The other site has found `what` on its device, and has signed that. */
+  examined(folder: BoundDevice, what: string): Proof {
+    this.#require(folder);
+    return new Proof('receipt', `the receipt in ${folder.settings.name} shows ${what}`);
+  }
+
   /** A reader can be on the old device, because the same files keep that key in turn. */
   filesReadBy(read: FileReaders, sampled: FileReaders): Proof {
     const its = read.files.size > 0 && sampled.files.size > 0 ? '' : 'its ';

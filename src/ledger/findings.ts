@@ -56,6 +56,7 @@ const TABLE = {
     isDecidable: true,
     task: 'uses',
   },
+  'no-use': { ...FAULT, words: 'the copy on NEW has no use', isDecidable: true, task: 'decision' },
   'lost-restriction': { ...FAULT, words: 'the copy on NEW lacks a restriction', isDecidable: true, task: 'decision' },
   'lost-certificate': { ...FAULT, words: 'same key on NEW, certificate missing', task: 'decision' },
   'not-comparable': { ...FAULT, words: 'cannot be compared with the key on NEW', isDecidable: true, task: 'decision' },

@@ -1,6 +1,6 @@
 /** Data keys (DEKs) under KMS keys. A ciphertext is the `CiphertextBlob` of Encrypt, without an encryption context. */
 import type { EncryptionAlgorithmSpec, KeyMetadata } from '@aws-sdk/client-kms';
-import type { HoldsKeks } from '../../device/abilities.ts';
+import type { HoldsKeks, ShowsPaddings } from '../../device/abilities.ts';
 import { done } from '../../device/kit/action.ts';
 import { searchFindings } from '../../device/kit/kek-actions.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
@@ -30,7 +30,16 @@ function nullIfUnreadable(error: unknown): null {
   throw error;
 }
 
-export const holdsKeks = (kms: KmsConnection): HoldsKeks => ({
+const PADDINGS: Readonly<Partial<Record<EncryptionAlgorithmSpec, string>>> = {
+  RSAES_OAEP_SHA_1: 'rsa-oaep-sha1',
+  RSAES_OAEP_SHA_256: 'rsa-oaep-sha256',
+};
+
+export const holdsKeks = (kms: KmsConnection): HoldsKeks & ShowsPaddings => ({
+  async paddingsOf(key) {
+    const { EncryptionAlgorithms: algorithms = [] } = await describeKey(kms, key);
+    return { paddings: algorithms.flatMap((algorithm) => PADDINGS[algorithm] ?? []), isTried: false };
+  },
   async describeKek(key) {
     const [problem, { name }] = [problemOf(await describeKey(kms, key)), formatOf(key)];
     const formats = problem === undefined ? [name] : [];

@@ -24,6 +24,7 @@ import { ActingDevice } from '../../device/kit/acting-device.ts';
 import type { Arguments, Source } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
+import type { SiteAnswer } from '../../device/receipts.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
@@ -40,9 +41,9 @@ import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
 import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import { PARCEL_ACTIONS } from './actions/actions.ts';
-import { confirmedAt, hasReceipt } from './actions/receipts.ts';
 import { PACKING_MECHANISMS } from './p11wrap-form.ts';
 import { Parcel } from './parcel.ts';
+import { answerAbout } from './site-answer.ts';
 
 const SESSIONS = 16;
 const INVENTORY_BATCH = 1000;
@@ -237,14 +238,10 @@ class ParcelDevice extends ActingDevice<Parcel> implements KeyDevice, CarriesKey
     return null;
   }
 
-  async confirmedAt(key: KeyRef): Promise<number | null> {
+  async answerAbout(key: KeyRef): Promise<SiteAnswer | null> {
     await this.#parcel.load();
-    return confirmedAt(this.#parcel, key);
-  }
-
-  async hasReceipt(key: KeyRef): Promise<boolean> {
-    await this.#parcel.load();
-    return hasReceipt(this.#parcel, key);
+    const answer = await answerAbout(this.#parcel, key);
+    return typeof answer === 'string' ? null : answer;
   }
 
   async folder(): Promise<FolderFacts> {

@@ -3,7 +3,9 @@
  * - Which files it has written. Lists name only these, so that nobody signs what others have put into the folder.
  * - The fingerprints of secrets that people can guess. The folder has them only sealed, so neither the side that packs
  *   nor a side that has closed the handover could compare such a key with its file.
+ * - The denials that it has read. An older copy of the folder still has the receipts, with valid signatures.
  */
+
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -13,6 +15,7 @@ import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
 import type { Ending } from './contents.ts';
+import { answerText, type Denial, parseAnswer } from './receipt-file.ts';
 
 async function append(path: string, lines: readonly string[]): Promise<void> {
   try {
@@ -98,6 +101,38 @@ export class KnownFingerprints {
     for (const [, sha256 = '', file = '', name, value = ''] of rows) {
       const method = FINGERPRINT_METHODS.find((each) => each === name);
       if (method !== undefined) addTo(byFile, file, { file, sha256, fingerprint: { method, value } });
+    }
+    this.#byFile = byFile;
+    return byFile;
+  }
+}
+
+export class KnownDenials {
+  readonly #path: string;
+  #byFile: Map<string, Denial> | undefined;
+
+  /** `parcel`: the serial number of the parcel. */
+  constructor(home: string, parcel: string) {
+    this.#path = join(home, 'parcels', `${parcel}.denials.txt`);
+  }
+
+  /** Keeps only a denial that is newer than the known one. */
+  async add(denial: Denial): Promise<void> {
+    if (denial.at <= (this.of(denial.file)?.at ?? 0)) return;
+    await append(this.#path, [answerText(denial)]);
+    this.#read().set(denial.file, denial);
+  }
+
+  of(file: string): Denial | undefined {
+    return this.#read().get(file);
+  }
+
+  #read(): Map<string, Denial> {
+    if (this.#byFile !== undefined) return this.#byFile;
+    const byFile = new Map<string, Denial>();
+    for (const text of textOf(this.#path).split(/^(?=keyferry-)/m)) {
+      const answer = parseAnswer(`${text.trim()}\n`);
+      if (answer?.kind === 'denial') byFile.set(answer.file, answer);
     }
     this.#byFile = byFile;
     return byFile;

@@ -1,18 +1,22 @@
 /**
  * Receipts say that a key of the parcel is on the device of the other place. They count only with a signature of
  * somebody whom this side knows. A receipt can also answer a question, which is a random number from the source. Then
- * it shows that the copy still existed after the question was asked.
+ * it shows that the copy still existed after the question was asked. A denial takes the place of the receipt if the
+ * other place cannot confirm the copy.
  */
+
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { KeyRef } from '../../keys/key-record.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import { fileError, pathExists, writeWholeFile } from '../../storage/write-file.ts';
 import { textAsWritten } from './carried-files.ts';
-import { KEY_FILE, RECEIPT } from './contents.ts';
+import { type Contents, KEY_FILE, RECEIPT } from './contents.ts';
 import type { Packed } from './key-index.ts';
 import type { Parcel } from './parcel.ts';
+import { answerText, type Denial, parseAnswer, type Receipt } from './receipt-file.ts';
 
 export const QUESTION = 'question.txt';
 
@@ -23,48 +27,70 @@ interface Question {
   readonly askedAt: number;
 }
 
-export interface Receipt {
-  readonly file: string;
-  /** SHA-256 of the key file. */
-  readonly sha256: string;
-  /** Serial number of the device that has the key. */
-  readonly device: string;
-  readonly at: number;
-  /** The number of the question that it answers. */
-  readonly answers: string | null;
-}
-
-const FORM =
-  /^keyferry-receipt-v1\nfile: (\S+)\nsha256: ([0-9a-f]{64})\ndevice: (.*)\nat: (\S+)\n(?:answers: ([0-9a-f]{32})\n)?$/;
-
-const receiptText = ({ file, sha256, device, at, answers }: Receipt): string =>
-  `keyferry-receipt-v1\nfile: ${file}\nsha256: ${sha256}\ndevice: ${device}\nat: ${new Date(at).toISOString()}\n${answers === null ? '' : `answers: ${answers}\n`}`;
-
 export const receiptName = ({ file }: Pick<Packed, 'file'>): string => `${file.slice(0, -KEY_FILE.length)}${RECEIPT}`;
 
-/** Serial numbers come from devices, so they could contain anything. */
-const oneLine = (text: string): string => JSON.stringify(text).slice(1, -1).trim();
-
-export async function writeReceipt(parcel: Parcel, packed: Packed, device: string): Promise<string> {
-  const name = receiptName(packed);
-  const question = await questionIn(parcel);
-  const { file, sha256 } = packed;
-  const receipt = { file, sha256, device: oneLine(device), at: Date.now(), answers: question?.number ?? null };
-  await parcel.write(name, receiptText(receipt));
+export async function writeReceipt(
+  parcel: Parcel,
+  { file, sha256 }: Packed,
+  copy: Pick<Receipt, 'device' | 'examined'>,
+): Promise<string> {
+  const name = receiptName({ file });
+  const answers = (await questionIn(parcel))?.number ?? null;
+  await parcel.write(name, answerText({ kind: 'receipt', file, sha256, at: Date.now(), answers, ...copy }));
   return name;
 }
 
-/** Returns the receipt for this file if it was signed by somebody of the other place, or null. */
-export function receiptFor(parcel: Parcel, packed: Packed): Receipt | null {
-  const name = receiptName(packed);
-  const receipts = parcel.receipts();
+/** Replaces the receipts of a key, also those of its earlier revisions. Without one, only a question gets an answer. */
+export async function writeDenial(parcel: Parcel, { locator }: KeyRef, why: string): Promise<void> {
+  const answers = (await questionIn(parcel))?.number ?? null;
+  const reason = why.replace(/\.$/, '');
+  const isMeant = ({ record }: Packed): boolean =>
+    record.locator.uniqueId === locator.uniqueId && record.locator.fingerprint?.value === locator.fingerprint?.value;
+
+  for (const packed of parcel.index.namesakes(locator)) {
+    const { file } = packed;
+    if (!isMeant(packed) && !parcel.index.after(file).some(isMeant)) continue;
+    const name = receiptName(packed);
+    if (answers !== null || (await pathExists(join(parcel.folder, name))))
+      await parcel.write(name, answerText({ kind: 'denial', file, at: Date.now(), answers, reason }));
+  }
+}
+
+function signedAnswer(receipts: Contents, name: string): Receipt | Denial | null {
   if (!receipts.has(name)) return null;
-  const content = receipts.read(name);
-  if (receipts.standingOf(name, content.sha256) !== 'signed') return null;
-  const [, file, sha256, device = '', at = '', answers = null] = FORM.exec(textAsWritten(content.bytes)) ?? [];
-  return file === packed.file && sha256 === packed.sha256
-    ? { file, sha256, device, at: Date.parse(at), answers }
-    : null;
+  const { sha256, bytes } = receipts.read(name);
+  return receipts.standingOf(name, sha256) === 'signed' ? parseAnswer(textAsWritten(bytes)) : null;
+}
+
+/** Returns the answer for this file if it was signed by somebody of the other place, or null. */
+export async function answerFor(parcel: Parcel, packed: Packed): Promise<Receipt | Denial | null> {
+  const answer = signedAnswer(parcel.receipts(), receiptName(packed));
+  if (answer?.file !== packed.file) return null;
+  if (answer.kind === 'denial') {
+    await parcel.denials.add(answer);
+    return answer;
+  }
+  if (answer.sha256 !== packed.sha256) return null;
+
+  const denial = parcel.denials.of(packed.file);
+  if (denial === undefined) return answer;
+  // The answer to a later question is newer, whatever the clock of the other site says.
+  const answersLater = answer.answers !== denial.answers && answer.answers === askedQuestion(parcel)?.number;
+  return answersLater || answer.at > denial.at ? answer : denial;
+}
+
+const EARLIER_ANSWERS = new WeakMap<Contents, ReadonlySet<string | null>>();
+
+/** Release 0.5.0 writes no denials. Its only "no" is to answer for other keys, and to leave an older receipt. */
+export function isAnsweredByEarlierRelease(parcel: Parcel, { number }: Question): boolean {
+  const receipts = parcel.receipts();
+  const numberIn = (name: string): string | null => {
+    const answer = signedAnswer(receipts, name);
+    return answer?.kind === 'receipt' && answer.examined === undefined ? answer.answers : null;
+  };
+  const numbers = EARLIER_ANSWERS.get(receipts) ?? new Set(receipts.names.map(numberIn));
+  EARLIER_ANSWERS.set(receipts, numbers);
+  return numbers.has(number);
 }
 
 const questionText = ({ number, askedAt }: Question): string =>
@@ -76,7 +102,7 @@ function parseQuestion(text: string): Question | null {
   return number === undefined || Number.isNaN(askedAt) ? null : { number, askedAt };
 }
 
-async function questionIn({ folder }: Parcel): Promise<Question | null> {
+export async function questionIn({ folder }: Parcel): Promise<Question | null> {
   const path = join(folder, QUESTION);
   return (await pathExists(path)) ? parseQuestion(textAsWritten(readNamedFile(path))) : null;
 }

@@ -2,6 +2,7 @@
  * Data keys (DEKs) under transit keys. A ciphertext is the text `vault:vN:…`, which names the version of its key. So
  * the oldest version stands for the whole key here, and new ciphertexts get the latest version.
  */
+import { constants, createPublicKey, publicEncrypt, randomBytes } from 'node:crypto';
 import type { DataKeyService } from '../../adapter.ts';
 import { errorText } from './api.ts';
 import type { TransitKey } from './keys.ts';
@@ -34,6 +35,12 @@ const textOf = (ciphertext: Uint8Array): string => Buffer.from(ciphertext).toStr
 /** Only a ciphertext is sent. A wrong row of a manifest may name a file with a data key in plaintext. */
 const isCiphertext = (bytes: Uint8Array): boolean => /^vault:v\d+:[A-Za-z0-9+/]+=*$/.test(textOf(bytes));
 
+/** `scheme` is the value of the parameter `padding_scheme`, as tried with Vault 2.0.1. */
+const PADDINGS = {
+  'rsa-oaep-sha256': { scheme: 'oaep', oaepHash: 'sha256' },
+  'rsa-pkcs1': { scheme: 'pkcs1v15', padding: constants.RSA_PKCS1_PADDING },
+};
+
 export const dataKeys: DataKeyService<Transit> = {
   format: 'vault-transit',
   refusal({ policy }) {
@@ -57,5 +64,16 @@ export const dataKeys: DataKeyService<Transit> = {
     if (!isCiphertext(ciphertext)) return false;
     const result = await call(transit, 'rewrap', key, { ciphertext: textOf(ciphertext) });
     return typeof result?.ciphertext === 'string';
+  },
+  async tryPaddings(transit, key) {
+    const publicKey = createPublicKey({ key: Buffer.from(await transit.publicKey(key)), type: 'spki', format: 'der' });
+    const content = randomBytes(32);
+    const opened: string[] = [];
+    for (const [name, { scheme, ...padding }] of Object.entries(PADDINGS)) {
+      const ciphertext = `vault:v${key.version}:${base64(publicEncrypt({ key: publicKey, ...padding }, content))}`;
+      const result = await call(transit, 'decrypt', key, { ciphertext, padding_scheme: scheme });
+      if (result?.plaintext === base64(content)) opened.push(name);
+    }
+    return opened;
   },
 };

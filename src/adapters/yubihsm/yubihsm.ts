@@ -177,6 +177,14 @@ export class YubiHsm {
     return switches && new Map([...switches].map(([code, state]) => [code, state !== OPTION_VALUE.off]));
   }
 
+  /** Returns the algorithms that are switched on, or null if the session may not read this option. */
+  async enabledAlgorithms(): Promise<readonly number[] | null> {
+    // Earlier firmware has no switches.
+    if (!this.isFirmwareAtLeast(2, 2)) return this.algorithms;
+    const switches = await this.#option('algorithm-toggle', OPTION.algorithmToggle, readSwitches);
+    return switches && this.algorithms.filter((algorithm) => switches.get(algorithm) !== OPTION_VALUE.off);
+  }
+
   async #option<Value>(name: string, option: number, read: (value: Uint8Array) => Value): Promise<Value | null> {
     if (!hasCapability(this.authority.capabilities, 'get-option')) return null;
     const what = `read the option ${name}`;

@@ -5,6 +5,7 @@ import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
 import { object, required } from '../../schema/shape.ts';
 import { done } from '../kit/action.ts';
 import { key } from '../kit/arguments.ts';
+import { whyStale } from '../receipts.ts';
 import { boundDevice, type FilesConnection, fileAction, type RetirementVerdict } from './connection.ts';
 
 /**
@@ -19,11 +20,10 @@ async function judge(
 ): Promise<Omit<RetirementVerdict, 'end'>> {
   const verdict = judgeRetirement(record, days);
   if (!verdict.isReady) return verdict;
-  for (const { device, settings } of devices.values()) {
-    const at = (await device.confirmedAt?.(key)) ?? null;
-    if (at === null || at >= verdict.end) continue;
-    const reason = `${verdict.reason}, but nobody was asked since ${new Date(verdict.end).toISOString().slice(0, 10)} whether its copy still exists; ask with handover-6-ask, and bring the answer back to ${settings.name}`;
-    return { isReady: false, reason };
+  for (const { device } of devices.values()) {
+    const answer = (await device.answerAbout?.(key)) ?? null;
+    const lack = answer && (answer.isConfirmed ? whyStale(answer, verdict.end) : answer.reason);
+    if (lack !== null) return { isReady: false, reason: `${verdict.reason}, but ${lack}` };
   }
   return verdict;
 }

@@ -3,7 +3,7 @@
 import { hexDigits } from '../../encoding/hex.ts';
 import { labelWithoutVersion } from '../../keys/key-name.ts';
 import { type KeyRef, labelText } from '../../keys/key-record.ts';
-import type { HoldsKeks } from '../abilities.ts';
+import type { HoldsKeks, ShowsPaddings } from '../abilities.ts';
 import { findKeyAmong, neverRewrapsInside } from '../kit/kek-actions.ts';
 import { unusableStateOf } from './key-states.ts';
 import type { KeyOf, KeyStore } from './key-store.ts';
@@ -26,6 +26,11 @@ export interface DataKeyService<Store extends KeyStore> {
   decrypt(store: Store, key: KeyOf<Store>, ciphertext: Uint8Array, aad: Uint8Array): Promise<Uint8Array | null>;
   /** True if the key decrypts the ciphertext. The device must not return the plaintext for this. */
   reads(store: Store, key: KeyOf<Store>, ciphertext: Uint8Array): Promise<boolean>;
+  /**
+   * Lets an RSA key decrypt random bytes in each padding of the device. Returns those that work, by their names in
+   * manifests, such as `rsa-oaep-sha256`. Absent: a person must state that no data needs the old RSA key.
+   */
+  tryPaddings?(store: Store, key: KeyOf<Store>): Promise<readonly string[]>;
 }
 
 export const kekActions = <Store extends KeyStore>(): readonly StoreAction<Store>[] => [
@@ -39,10 +44,17 @@ export const kekActions = <Store extends KeyStore>(): readonly StoreAction<Store
   neverRewrapsInside(),
 ];
 
-export function holdsKeks<Store extends KeyStore>(open: OpenStore<Store>, service: DataKeyService<Store>): HoldsKeks {
+export function holdsKeks<Store extends KeyStore>(
+  open: OpenStore<Store>,
+  service: DataKeyService<Store>,
+): HoldsKeks & ShowsPaddings {
   const { format } = service;
   const isUsable = (key: KeyOf<Store>): boolean => service.isUsable?.(key) ?? unusableStateOf(key) === undefined;
   return {
+    async paddingsOf(ref) {
+      const paddings = await service.tryPaddings?.(open.store, await open.locate(ref));
+      return paddings === undefined ? null : { paddings, isTried: true };
+    },
     async describeKek(ref) {
       const key = await open.locate(ref);
       const problem = isUsable(key) ? service.refusal(key) : `is ${unusableStateOf(key) ?? 'not usable'}`;

@@ -1,7 +1,9 @@
 /** The copy of a private key needs the same certificates. The successor of a certified key needs a new one. */
+
 import { relative } from 'node:path';
 import { isKind, type OtherObject } from '../../device/adapter.ts';
 import { leavesCertificates } from '../../device/migration-abilities.ts';
+import type { ExaminedCopy } from '../../device/receipts.ts';
 import { changesInWords, sortedChanges } from '../../keys/certificate-changes.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
@@ -15,23 +17,63 @@ export async function certificates(key: KeyAtRisk): Promise<Answer> {
   const { stays, question, own, substitute } = key;
   if (question.record.class !== 'private') return notConcerned('no-certificate');
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (substitute.kind === 'receipt') return met(stays.substitute(substitute));
-  if (substitute.kind === 'none' || substitute.locator === undefined) return notConcerned('no-substitute');
-  const isAsked = question.loss === 'device' || (question.isSuccessorRequired === true && question.fresh === undefined);
-  if (substitute.kind === 'copy' && !isAsked) return notConcerned('certificates-stay');
-
-  const old = await own.certificatesOf(question.record.locator);
+  if (substitute.kind === 'none') return notConcerned('no-substitute');
+  const { on, locator } = substitute;
+  if (substitute.kind === 'receipt') {
+    const { examined } = substitute;
+    if (examined === undefined) return notConcerned('reversible');
+    return await ofMovedKey(key, {
+      all: (old) => sameAtOtherSite(key, on, examined, old),
+      one: async () => (examined.isCertified ? met(stays.examined(on.bound, 'a certificate for its copy')) : null),
+    });
+  }
+  if (locator === undefined) return notConcerned('no-substitute');
   if (substitute.kind === 'successor')
-    return await newCertificates(
-      key,
-      substitute.on,
-      substitute.locator,
-      await own.isCertified(question.record.locator),
-    );
+    return await newCertificates(key, on, locator, await own.isCertified(question.record.locator));
+  return await ofMovedKey(key, {
+    all: (old) => sameCertificates(key, { on, locator }, old),
+    one: () => usableCopy(key, { on, locator }),
+  });
+}
+
+/** Looks for certificates beside a copy, on its device or in its receipt. */
+interface Search {
+  all(old: readonly OtherObject[]): Promise<Answer>;
+  /** Returns null if the applications of the copy lack a certificate. */
+  one(): Promise<Answer | null>;
+}
+
+async function ofMovedKey({ question, own }: KeyAtRisk, search: Search): Promise<Answer> {
+  const isAsked = question.loss === 'device' || (question.isSuccessorRequired === true && question.fresh === undefined);
+  if (!isAsked) return notConcerned('certificates-stay');
+  const old = await own.certificatesOf(question.record.locator);
   if (old.length === 0) return notConcerned('no-certificate');
-  const copy = { on: substitute.on, locator: substitute.locator };
-  const answer = await sameCertificates(key, copy, old);
-  return answer.state === 'open' && question.loss !== 'device' ? ((await usableCopy(key, copy)) ?? answer) : answer;
+  const answer = await search.all(old);
+  return answer.state === 'open' && question.loss !== 'device' ? ((await search.one()) ?? answer) : answer;
+}
+
+const WAY_TO_OTHER_SITE =
+  'run handover-2-pack and handover-3-unpack again, with a new handover if this one is closed; ' +
+  'or store the certificate there with the tool of the device, and run handover-7-answer';
+
+/** The folder of a handover is erased in the end, so a certificate in the file of its key does not count. */
+async function sameAtOtherSite(
+  { context, stays, question }: KeyAtRisk,
+  on: DeviceIndex,
+  examined: ExaminedCopy,
+  old: readonly OtherObject[],
+): Promise<Answer> {
+  const missing = old.filter(({ digest }) => digest === null || !examined.certificates.includes(digest));
+  if (missing.length === 0) return met(stays.examined(on.bound, 'the same certificates'));
+  const lack = (at: number): string => `the other site lacks its certificate ${missing[at]?.name}`;
+  if (!examined.refusesCertificates) return open('lost-certificate', `${lack(0)}; ${WAY_TO_OTHER_SITE}`);
+
+  const place = context.ledger.choicesOf(question.record.locator.serial)[0]?.certificates ?? 'certificates';
+  const folder = await context.certificateFolder(place);
+  const paths = missing.map((certificate) => folder.pathOf(certificate));
+  if (paths[0] !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(paths[0]));
+  const way = `save it as a PEM file in the folder ${relative('.', place)}`;
+  return open('lost-certificate', `${lack(paths.indexOf(undefined))}, and cannot store it; ${way}`);
 }
 
 interface Copy {

@@ -3,9 +3,7 @@
  * that no such data needs the key, in the statement `elsewhere`.
  */
 
-import { carriesKeys } from '../../device/abilities.ts';
-import type { BoundDevice } from '../../device/adapter.ts';
-import { isKind } from '../../device/adapter.ts';
+import { carriesKeys, type SampleResult } from '../../device/abilities.ts';
 import { readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../keys/key-record.ts';
 import { isOff } from '../../ledger/entry.ts';
@@ -20,7 +18,7 @@ import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { type Copy, copiesOf, findSubstitute } from '../find-substitute.ts';
 import type { OldKey } from '../old-key.ts';
 import { RSA_PADDINGS, Samples } from '../samples.ts';
-import type { FoundCopy, FoundReceipt } from '../substitute.ts';
+import { type FoundCopy, type FoundReceipt, placeOf } from '../substitute.ts';
 import type { Proof } from '../what-stays.ts';
 import { unreadableRun } from './readable-records.ts';
 
@@ -78,19 +76,17 @@ async function ofMovedKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceipt):
   const { context, stays, old } = key;
   const holder = substitute.on.bound;
   if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
+  if (substitute.kind === 'receipt' && substitute.examined === undefined) return notConcerned('reversible');
   if (isRsaCipher(old.record.type, old.uses)) return await ofMovedRsaKey(key, substitute);
   // A row under `leave` accepts that the copy lacks a use, but says nothing about the data.
-  if (
-    key.decision !== undefined &&
-    substitute.kind === 'copy' &&
-    substitute.lost?.some((use) => use === 'decrypt' || use === 'unwrap')
-  )
+  if (key.decision !== undefined && substitute.lost?.some((use) => use === 'decrypt' || use === 'unwrap'))
     return byStatement(key, substitute.reason);
-  if (!hasOtherFormat(old, holder)) return met(stays.substitute(substitute));
+  const device = (substitute.kind === 'receipt' && substitute.examined) || holder.description;
+  if (!hasOtherFormat(old, device)) return met(stays.substitute(substitute));
   if (!context.mayUseKeys) return met(stays.leftToRun());
   const copy = await readingCopy(key);
   if (copy !== undefined) return met(copy);
-  return byStatement(key, `its copy on ${holder.settings.name} cannot decrypt what the old device has encrypted`);
+  return byStatement(key, `its copy ${placeOf(substitute)} cannot decrypt what the old device has encrypted`);
 }
 
 function byStatement(key: KeyAtRisk, lack: string): Answer {
@@ -110,51 +106,68 @@ export const isRsaCipher = (type: string, uses: readonly Usage[]): boolean =>
 async function ofMovedRsaKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceipt): Promise<Answer> {
   const { context, stays, old, search } = key;
   const holder = substitute.on.bound;
-  // A folder has decrypted nothing, and the device behind a receipt is out of reach.
-  if (carriesKeys(old.bound.device) || substitute.kind === 'receipt') return met(stays.substitute(substitute));
+  // A folder has decrypted nothing.
+  if (carriesKeys(old.bound.device)) return met(stays.substitute(substitute));
   if (!context.mayUseKeys) return met(stays.leftToRun());
+  // Such a device can speak only for a key that exists.
+  if (key.question.expected !== undefined && showsPaddings(old, holder)) return met(stays.leftToRun());
+
+  let lack: string | null = null;
+  if (substitute.kind === 'receipt') {
+    const { paddings = [] } = substitute.examined ?? {};
+    lack = await lackingPaddings(key, async (padding) => ({
+      state: paddings.includes(padding) ? 'opened' : 'unknown',
+    }));
+    if (lack === null) return met(stays.examined(holder, 'an opened sample in each padding of the old device'));
+  }
   // Looking for a second copy on the same device would cost calls for each key, and it would have the same paddings.
   const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => bound !== holder);
-  let lack: string | undefined;
   for await (const copy of copiesOf({ ...search, others, ignoresUsers: true }, substitute)) {
-    if (await isSameProduct(key, copy)) return met(stays.seen(copy.holder, 'its copy, on the same kind of device'));
-    const lacking = await lackingPaddings(key, copy);
-    if (lacking === null)
-      return met(stays.seen(copy.holder, 'its copy, and opens a sample in each padding of the old device'));
-    lack ??= lacking;
+    const answer = await paddingsOfCopy(key, copy);
+    if (typeof answer !== 'string') return met(answer);
+    lack ??= answer;
   }
   return byStatement(
     key,
-    `nothing shows that its copy on ${holder.settings.name} decrypts old data with ${lack ?? 'any padding'}`,
+    `nothing shows that its copy ${placeOf(substitute)} decrypts old data with ${lack ?? 'any padding'}`,
   );
 }
 
-/** PKCS#11 is an interface to many products and modes. Each other adapter stands for one product. */
-async function isSameProduct({ context, old }: KeyAtRisk, copy: Copy): Promise<boolean> {
-  const { bound, record } = old;
-  if (isKind(bound.settings, 'pkcs11') || bound.description.adapter !== copy.holder.description.adapter) return false;
-  const uses = usesIn(copy.record.attributes);
-  if (!isRsaCipher(copy.record.type, uses)) return false;
-  if (copy.record.rights === record.rights) return true;
-  // Most copies differ in rights that do not matter here, such as the right to be exported.
-  const samples = Samples.of(context.options);
-  const needed = (await samples.factsOf({ holder: bound, record, uses: old.uses }))?.permits ?? [];
-  const kept = (await samples.factsOf({ ...copy, uses }))?.permits ?? [];
-  return needed.length > 0 && needed.every((padding) => kept.includes(padding));
-}
+/** The paddings of a key service say nothing about data in the format of another device. */
+const showsPaddings = (old: OldKey, { device, description }: Copy['holder']): boolean =>
+  device.paddingsOf !== undefined && !readsOnlyOwnFormat(old.bound.description, description);
 
-/** Returns null if the copy opens a sample in each padding that the old key may have had. */
-async function lackingPaddings({ context, stays, old }: KeyAtRisk, copy: Copy): Promise<string | null> {
+/** Returns a proof, or names the paddings that the copy lacks. The word of a device counts only without a trial. */
+async function paddingsOfCopy(key: KeyAtRisk, copy: Copy): Promise<Proof | string> {
+  const { context, stays, old } = key;
   const samples = Samples.of(context.options);
   // An escrow copy serves no application, but it can be copied again with the uses of the old key.
   const isEscrow = copy.record.exportable && stays.escrows.some(({ bound }) => bound === copy.holder);
   const tried = { ...copy, uses: isEscrow ? old.uses : usesIn(copy.record.attributes) };
+  let how = 'opens a sample in';
+  const lacking = await lackingPaddings(key, async (padding) => {
+    const result = await samples.open(tried, padding);
+    if (result.state !== 'unknown' || !showsPaddings(old, copy.holder)) return result;
+    const shown = await samples.paddingsOf(tried);
+    if (!shown?.paddings.includes(padding)) return result;
+    if (!shown.isTried) how = 'reports that it allows';
+    return { state: 'opened' };
+  });
+  return lacking ?? stays.seen(copy.holder, `its copy, and ${how} each padding of the old device`);
+}
+
+/** Returns null if the copy has each padding that the old key may have had. */
+async function lackingPaddings(
+  { context, old }: KeyAtRisk,
+  resultOf: (padding: string) => Promise<SampleResult>,
+): Promise<string | null> {
+  const samples = Samples.of(context.options);
   const source = { holder: old.bound, record: old.record, uses: old.uses };
   const lacking: string[] = [];
   let failure: string | undefined;
   let opensAny = false;
   for (const padding of RSA_PADDINGS) {
-    const result = await samples.open(tried, padding);
+    const result = await resultOf(padding);
     opensAny ||= result.state === 'opened';
     if (result.state === 'opened' || !(await samples.mayHavePadding(source, padding))) continue;
     lacking.push(padding);
@@ -170,7 +183,7 @@ const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
 export const isAesCipher = (type: string, uses: readonly Usage[]): boolean =>
   type === 'aes' && uses.some((use) => CIPHER_USES.includes(use));
 
-function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundDevice): boolean {
+function hasOtherFormat(old: OldKey, { adapter }: { readonly adapter: string }): boolean {
   const { description, device, settings } = old.bound;
   if (!readsOnlyOwnFormat(description, { adapter })) return false;
   // A folder has encrypted nothing, and keyferry does not know the format of an external adapter.
@@ -182,11 +195,16 @@ function hasOtherFormat(old: OldKey, { description: { adapter } }: BoundDevice):
 async function readingCopy({ context, stays, old, search, substitute }: KeyAtRisk): Promise<Proof | undefined> {
   const backup = await context.backups.find(old, substitute);
   if (backup !== undefined) return stays.triedBackup(backup);
-  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound));
+  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound.description));
   for await (const { holder, record } of copiesOf({ ...search, others, ignoresUsers: true })) {
     if (usesIn(record.attributes, ['decrypt', 'unwrap']).length > 0) return stays.seen(holder, 'a copy that decrypts');
     if (record.exportable) return stays.seen(holder, 'an exportable copy of it');
   }
   const receipt = await findSubstitute({ ...search, others: others.filter(({ bound }) => carriesKeys(bound.device)) });
-  return receipt.kind === 'receipt' ? stays.substitute(receipt) : undefined;
+  if (receipt.kind !== 'receipt') return undefined;
+  // The search returns a receipt without an examination only for the loss of a use.
+  if (receipt.examined === undefined) return stays.substitute(receipt);
+  const { uses, isExportable } = receipt.examined;
+  const isReading = uses.includes('decrypt') || uses.includes('unwrap') || isExportable;
+  return isReading && !hasOtherFormat(old, receipt.examined) ? stays.substitute(receipt) : undefined;
 }

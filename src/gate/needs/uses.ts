@@ -2,25 +2,36 @@
  * Applications need the uses of a key, its users need their access, and its restrictions must go on protecting it.
  * weakness.ts compares them during the search, because the search prefers a copy that lacks nothing.
  */
-import { type KeyRecord, type Usage, usesIn } from '../../keys/key-record.ts';
+import { isKind } from '../../device/adapter.ts';
+import { isHmacKey } from '../../keys/hmac-hash.ts';
+import { impossibleUses } from '../../keys/idle-uses.ts';
+import { ENCRYPTING, type KeyRecord, type Usage, usesIn } from '../../keys/key-record.ts';
 import { FINDINGS } from '../../ledger/findings.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { copyInEscrow } from '../service-imports.ts';
+import { type FoundCopy, type FoundReceipt, hasCopy, placeOf, recordOfCopy } from '../substitute.ts';
+import { lacking } from '../weakness.ts';
 
 export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
-  return atRisk.what === 'key' ? usesOfSubstitute(atRisk) : usesOfSource(atRisk);
+  return atRisk.what === 'key' ? await usesOfSubstitute(atRisk) : usesOfSource(atRisk);
 }
 
-function usesOfSubstitute(key: KeyAtRisk): Answer {
+async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
   const { stays, substitute, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
   if (substitute.kind === 'none') return notConcerned('no-substitute');
   if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason);
-  if (substitute.kind === 'receipt') return met(stays.substitute(substitute));
+  const doubt = hasCopy(substitute) ? await forgottenUses(key, substitute) : undefined;
+  if (doubt !== undefined) return doubt;
   if (substitute.waived !== undefined && substitute.waived.length > 0) return met(stays.consent(substitute.waived));
+  if (substitute.kind === 'receipt')
+    return substitute.examined === undefined
+      ? notConcerned('reversible')
+      : met(stays.examined(substitute.on.bound, 'a copy with all of them'));
   if (substitute.kind === 'successor') return met(stays.seen(substitute.on.bound, 'a successor with all of them'));
   return met(
     stays.seen(
@@ -28,6 +39,47 @@ function usesOfSubstitute(key: KeyAtRisk): Answer {
       substitute.isShared ? `a part of them; ${substitute.reason}` : 'a copy with all of them',
     ),
   );
+}
+
+/**
+ * A key may have been switched off with a state directory that is lost. A copy from after that time has all uses that
+ * the ledger knows, and still serves no application. Returns undefined if nothing points to that.
+ */
+async function forgottenUses(key: KeyAtRisk, copy: FoundCopy | FoundReceipt): Promise<Answer | undefined> {
+  const { old, search, stays } = key;
+  const real = (all: readonly Usage[]): readonly Usage[] =>
+    all.filter((use) => !impossibleUses(old.record).includes(use));
+  const kept = copy.kind === 'receipt' ? copy.examined?.uses : copy.record && usesIn(copy.record.attributes);
+  const known = real(old.uses);
+  if (kept === undefined || known.some((use) => ENCRYPTING.includes(use))) return undefined;
+
+  // Only on a PKCS#11 device does a copy get the uses of its source, and no others.
+  const escrow = await copyInEscrow(key);
+  const isTelling = escrow !== undefined && isKind(escrow.holder.settings, 'pkcs11');
+  const earlier = isTelling ? real(usesIn(escrow.record.attributes)) : [];
+  const forgotten = earlier.filter((use) => !known.includes(use) && !kept.includes(use));
+  const lost = forgotten.filter((use) => !search.allowedLosses?.includes(use));
+  if (lost.length > 0) {
+    const reason = `its copy ${placeOf(copy)} ${lacking(lost)}, although its copy on ${escrow?.holder.settings.name} can`;
+    return { ...open('lost-use', reason), lost };
+  }
+  if (forgotten.length > 0) return met(stays.consent([...(copy.waived ?? []), ...forgotten]));
+
+  if (known.length > 0 || real(kept).length > 0 || !needsUse(old.record, copy)) return undefined;
+  // A check reads the list of decisions itself.
+  if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
+  return open(
+    'no-use',
+    `its copy ${placeOf(copy)} has no use, and the old key may have been switched off before it was copied; ` +
+      'switch on the uses of the copy with the tool of its device, or leave the key behind if nobody needs it',
+  );
+}
+
+/** Stored secrets have no use from the start, and some rights of a YubiHSM are none of keyferry's uses. */
+function needsUse(old: KeyRecord, copy: FoundCopy | FoundReceipt): boolean {
+  if (old.rights !== undefined && recordOfCopy(copy)?.rights !== undefined) return false;
+  if (isHmacKey(old)) return copy.finding !== 'accepted';
+  return old.class === 'private' || old.type !== 'other';
 }
 
 function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer {

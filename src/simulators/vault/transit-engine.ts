@@ -2,12 +2,14 @@
  * Answers the calls of the adapter as the transit engine of Vault 2.0.1 does, with its status codes and error texts.
  * It has the types that other devices have too. It has no tokens, policies, derived keys or minimum versions.
  */
+
 import * as crypto from 'node:crypto';
 import type { Reply, Request } from '../../adapters/vault/api.ts';
 import { parseChain, pemOf, roleOf } from '../../adapters/vault/chains.ts';
 import { unwrapKwp, wrapKwp } from '../../keys/aes-key-wrap.ts';
 import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { StateFile } from '../state-file.ts';
+import { decryptPkcs1 } from '../yubihsm/rsa-keys.ts';
 
 export interface EngineKey {
   readonly type: string;
@@ -327,7 +329,12 @@ export class TransitEngine {
       const oaep = { key: privateKeyOf(material), oaepHash: 'sha256' };
       if (operation === 'encrypt') return { ciphertext: result(crypto.publicEncrypt(oaep, bytesOf(body.plaintext))) };
       try {
-        return { plaintext: crypto.privateDecrypt(oaep, bytesOf(sealed)).toString('base64') };
+        const isPkcs1 = body.padding_scheme === 'pkcs1v15';
+        const plaintext = isPkcs1
+          ? decryptPkcs1(oaep.key, bytesOf(sealed))
+          : crypto.privateDecrypt(oaep, bytesOf(sealed));
+        if (plaintext === null) throw new Error('the padding is wrong');
+        return { plaintext: Buffer.from(plaintext).toString('base64') };
       } catch {
         return refuse(500, 'failed to RSA decrypt the ciphertext: crypto/rsa: decryption error');
       }

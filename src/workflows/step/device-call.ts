@@ -36,6 +36,7 @@ import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { whenSettled, withTimeout } from '../calls/timeout.ts';
+import { examinationFor, needsExamination } from './examination.ts';
 import { type GatedRun, type Passage, passNamesake } from './pass-gate.ts';
 import type { SequenceEvent } from './sequence.machine.ts';
 import type { SequenceContext } from './sequence-context.ts';
@@ -85,6 +86,7 @@ export async function changeDevice(
     }
     expectation = forecast.expectation;
   }
+  const examination = needsExamination(run, step) ? await examinationFor(run, step, args) : undefined;
   const call: CallId = {
     generation: run.generation,
     scope: context.scope,
@@ -93,7 +95,7 @@ export async function changeDevice(
     attempt: context.attemptOf(step),
   };
   await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
-  const request = requestFor(run, step, context, { args, expectation });
+  const request = Object.assign(requestFor(run, step, context, { args, expectation }), examination);
   const creation: Creation = { step, item: context.item, request, source, outputs: null };
   if (run.isShared && step.spec.effect === 'create') run.creations.set(context.item, creation);
   // After a timeout, the call itself goes on.

@@ -21,6 +21,7 @@ const JOBS = [
   'src/gate/certificate-folder.ts',
   'src/gate/added-rows.ts',
   'src/gate/copy-trials.ts',
+  'src/gate/examine-copy.ts',
   'src/gate/file-advice.ts',
   'src/gate/file-reader.ts',
   'src/gate/unconverted-files.ts',
@@ -69,6 +70,7 @@ export const GATEWAYS: Exceptions = {
   'src/journal/inbox.ts': 'a stored run names a database',
   'src/plan/plan-items.ts': 'the items of a playbook are files',
   'src/plan/selection/read-key-list.ts': 'the list of keys is a workbook',
+  'src/gate/gate.ts': 'a run writes the receipts of a handover',
   'src/gate/context.ts': 'the ledger lists files for a key, or a successor may have a certificate in a file',
   'src/migration/check/check-device.ts':
     'a run has written a CSR for a key that had no certificate, a certificate stands alone, or a device has an audit log',

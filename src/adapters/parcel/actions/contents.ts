@@ -1,17 +1,19 @@
 /**
  * check-contents says in the plan whose signature the files of a parcel have, and whether the device has the private
  * key for them. It blocks if the folder has no key. write-list names the files that this side has written, with its
- * signature if the devices file has a signing key.
+ * signature if the devices file has a signing key. Before that, it denies each key that its run could not confirm.
  */
 
 import type { Finding } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { optionalArtifact } from '../../../device/kit/arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
+import type { Examination } from '../../../device/receipts.ts';
 import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { KEY_FILE, namesIn } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
+import { writeDenial } from '../receipts.ts';
 import { parcelAction } from './parcel-action.ts';
 
 const isFor = ({ spki }: Parcel, pem: string): boolean => Buffer.compare(spki, spkiFromPem(pem)) === 0;
@@ -90,7 +92,11 @@ export const writeList = parcelAction({
             `the list of files gets no signature; name a signing-key for ${parcel.name} in the devices file, or sign the list with: openssl dgst -sha256 -sign KEY.pem -out LIST.sig LIST.txt`,
           ),
         ],
-  perform: async (parcel) => done({ list: (await parcel.writeList()) ?? '' }),
-  /** The list is written again if a file is in none. */
-  reconcile: async (parcel) => ((await parcel.unlisted()).size === 0 ? applied(done({ list: '' })) : ABSENT),
+  async perform(parcel, { unconfirmed = [] }: Examination) {
+    for (const { key, reason } of unconfirmed) await writeDenial(parcel, key, reason);
+    return done({ list: (await parcel.writeList()) ?? '' });
+  },
+  /** An interrupted call may not have written its denials, and a second call does no harm. */
+  reconcile: async (parcel, { wasAnswered }) =>
+    wasAnswered && (await parcel.unlisted()).size === 0 ? applied(done({ list: '' })) : ABSENT,
 });

@@ -4,7 +4,7 @@
  * https://docs.yubico.com/hardware/yubihsm-2/hsm-2-user-guide/hsm2-cmd-reference.html
  */
 import { createHash } from 'node:crypto';
-import type { HoldsKeks } from '../../../device/abilities.ts';
+import type { HoldsKeks, ShowsPaddings } from '../../../device/abilities.ts';
 import { withoutPadding } from '../../../formats/encrypted-data/data-cipher.ts';
 import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
@@ -85,7 +85,29 @@ export async function keysNamed(hsm: YubiHsm, name: string): Promise<readonly Ke
   return keys;
 }
 
-export const holdsKeks = (hsm: YubiHsm): Pick<HoldsKeks, 'describeKek' | 'openDataKey'> => ({
+/** Returns the paddings that the key permits, and whose algorithms are among `enabled`. */
+function enabledPaddings(hsm: YubiHsm, key: ObjectInfo, enabled: readonly number[]): readonly string[] {
+  if (!enabled.includes(key.algorithm)) return [];
+  const isOn = (name: keyof typeof ALGORITHM): boolean => enabled.includes(ALGORITHM[name]);
+  const may = (capability: CapabilityName): boolean => hasCapability(key.capabilities, capability);
+  const paddings: string[] = [];
+
+  // Before firmware 2.2, this padding has no algorithm of its own.
+  const hasPkcs1 = isOn('rsa-pkcs1-decrypt') || !hsm.isFirmwareAtLeast(2, 2);
+  if (isRsaKey(key) && may('decrypt-pkcs') && hasPkcs1) paddings.push('rsa-pkcs1');
+  // An RSA wrap key uses OAEP to import objects.
+  if (!may(isRsaKey(key) ? 'decrypt-oaep' : 'import-wrapped')) return paddings;
+  for (const hash of ['sha1', 'sha256', 'sha384', 'sha512'] as const)
+    if (isOn(`rsa-oaep-${hash}`) && isOn(`mgf1-${hash}`)) paddings.push(`rsa-oaep-${hash}`);
+  return paddings;
+}
+
+export const holdsKeks = (hsm: YubiHsm): Pick<HoldsKeks, 'describeKek' | 'openDataKey'> & ShowsPaddings => ({
+  async paddingsOf(key) {
+    const { info } = await locate(hsm, key);
+    const enabled = await hsm.enabledAlgorithms();
+    return enabled && { paddings: enabledPaddings(hsm, info, enabled), isTried: false };
+  },
   async describeKek(key) {
     const { info } = await locate(hsm, key);
     const own = Object.entries(DECRYPTIONS).filter(

@@ -1,0 +1,80 @@
+/**
+ * Reads and tries all that the needs ask of a copy, at the receiving site of a handover. The receipt carries the result
+ * to the site of the old key, where the same needs judge it as they judge a copy on an open device.
+ */
+import { hash } from 'node:crypto';
+import { type BoundDevice, isKind, notYet } from '../device/adapter.ts';
+import type { ExaminedCopy } from '../device/receipts.ts';
+import { certificatesOfKey, hasPublicKey, withIssuers } from '../device/returned-certificates.ts';
+import { type KeyRecord, type KeyRef, type Locator, usesIn } from '../keys/key-record.ts';
+import { onCode, refOn } from '../proof/material.ts';
+import type { GateContext } from './context.ts';
+import { usersOf } from './lost-users.ts';
+import { isRsaCipher } from './needs/unlisted-data.ts';
+import { RSA_PADDINGS, Samples } from './samples.ts';
+import { hasForeignNamesake } from './shared-names.ts';
+
+/** `packed` is the key in the folder. */
+export async function examineCopy(context: GateContext, packed: Locator, copy: KeyRef): Promise<ExaminedCopy> {
+  const holder = context.indexOf(copy.device).bound;
+  const record = await holder.device.read(copy, { kcv: false });
+  return {
+    adapter: holder.description.adapter,
+    isSimulated: holder.description.trust === 'simulated',
+    uses: usesIn(record.attributes),
+    restrictions: record.restrictions ?? {},
+    unusableState: record.unusableState,
+    isExportable: record.exportable,
+    users: await usersOf(holder, copy),
+    ...(await certificatesBeside(holder, copy)),
+    paddings: await openedPaddings(context, holder, record),
+    hasForeignNamesake:
+      (await mayShareName(context, copy)) &&
+      (await hasForeignNamesake({ old: packed, name: copy.locator, hasArrived: false }, context)),
+  };
+}
+
+type CertificateFacts = Pick<ExaminedCopy, 'certificates' | 'isCertified' | 'refusesCertificates'>;
+
+/** The run may just have stored the certificates, so the list of the gate would lack them. */
+async function certificatesBeside(holder: BoundDevice, copy: KeyRef): Promise<CertificateFacts> {
+  const none = { certificates: [], isCertified: false, refusesCertificates: false };
+  if (copy.locator.class !== 'private') return none;
+
+  // A device that stores no certificates may also refuse to search for them. Nothing counts as present then.
+  const stored = await certificatesOfKey(holder, copy).catch(onCode('device-refused', null));
+  if (stored === null || stored.certificates.length === 0)
+    return { ...none, refusesCertificates: await refusesCertificates(holder) };
+
+  const spki = await holder.device.publicKey(copy);
+  return {
+    certificates: withIssuers(stored).map(({ der }) => hash('sha256', der)),
+    isCertified: stored.certificates.some((certificate) => hasPublicKey(certificate, spki)),
+    refusesCertificates: false,
+  };
+}
+
+async function refusesCertificates({ device, settings }: BoundDevice): Promise<boolean> {
+  if (!isKind(settings, 'key-generator')) return false;
+  const [findings = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
+  return findings.some(({ cause }) => cause === 'lost-certificates');
+}
+
+async function openedPaddings(context: GateContext, holder: BoundDevice, record: KeyRecord): Promise<string[]> {
+  const key = { holder, record, uses: usesIn(record.attributes) };
+  const opened: string[] = [];
+  for (const padding of isRsaCipher(record.type, key.uses) ? RSA_PADDINGS : [])
+    if ((await Samples.of(context.options).open(key, padding)).state === 'opened') opened.push(padding);
+  return opened;
+}
+
+/** Saves the fingerprints of a whole device. The gate lists a device only once, perhaps before the copy was there. */
+async function mayShareName(context: GateContext, { device: role, locator }: KeyRef): Promise<boolean> {
+  const index = context.indexOf(role);
+  const [first, second] = (await index.namesakes(locator)).filter(({ id }) => id === locator.id);
+  if (first === undefined) return false;
+  if (second !== undefined || first.type !== locator.type) return true;
+
+  const byName = refOn(index.bound, { ...locator, fingerprint: null, uniqueId: undefined });
+  return (await index.bound.device.read(byName, { kcv: false }).catch(onCode('key-ambiguous', null))) === null;
+}
