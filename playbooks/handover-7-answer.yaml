@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Answers the question of handover-6-ask: looks for each key of the folder on this HSM, compares it, and writes a new receipt. Changes no key.
-# A key that cannot be compared gets no receipt. After handover-4-close, use the state directory in which handover-3-unpack ran.
+# The answer for each key that the run skips or fails is "no", and replaces its earlier receipt.
+# After handover-4-close, use the state directory in which handover-3-unpack ran.
 #
 #   keyferry run playbooks/handover-7-answer.yaml -d playbooks/devices.handover.yaml
 keyferry: 1

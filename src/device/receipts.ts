@@ -50,8 +50,16 @@ export interface Confirmation {
   readonly outdatedAt: number | undefined;
 }
 
-/** The newest answer of the other site about a key. `reason` is the end of a sentence about that key. */
-export type SiteAnswer = Confirmation | { readonly isConfirmed: false; readonly reason: string };
+interface NoConfirmation {
+  readonly isConfirmed: false;
+  /** True if the other site has answered "no". False if no answer counts. */
+  readonly isDenied: boolean;
+  /** The end of a sentence about the key. */
+  readonly reason: string;
+}
+
+/** The newest answer of the other site about a key. */
+export type SiteAnswer = Confirmation | NoConfirmation;
 
 /** This way needs no key pair, so it also works after the handover was closed. */
 export const ASK_AGAIN = 'run handover-6-ask here, and handover-7-answer at the other site';

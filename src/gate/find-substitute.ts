@@ -66,6 +66,7 @@ const TELLING: readonly Finding[] = [
   'lost-successor',
   'rotated-successor',
   'simulated',
+  'denied',
   'unconfirmed',
   'other-key',
   'not-comparable',
@@ -346,7 +347,7 @@ async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<
   const { device, settings, description } = index.bound;
   const answer = await device.answerAbout?.({ ...refOn(old.bound, old.record.locator), record: old.record });
   if (!answer) return null;
-  if (!answer.isConfirmed) return noSubstitute('unconfirmed', answer.reason);
+  if (!answer.isConfirmed) return noSubstitute(answer.isDenied ? 'denied' : 'unconfirmed', answer.reason);
 
   const { examined, fingerprint } = answer;
   const isSame = await old.wasSourceOf({ by: { salt: description.salt ?? '' }, source: fingerprint });

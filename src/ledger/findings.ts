@@ -107,6 +107,7 @@ const TABLE = {
   },
   'other-hash': { ...PENDING, words: 'on NEW, but with ANOTHER HMAC HASH', hasSuccessor: true, task: 'other-hash' },
   unconfirmed: { ...FAULT, words: 'packed, without a recent receipt', task: 'decision' },
+  denied: { ...FAULT, words: 'packed, but the other site CANNOT CONFIRM its copy', task: 'decision' },
   'service-need': {
     ...FAULT,
     words: 'a key service may need the material again',

@@ -33,9 +33,12 @@ export function outOfService(entry: KeyEntry | undefined): OutOfService | undefi
 }
 
 /** Nobody knows how long a key has worked after it was seen working, so only the next step 2 starts a new wait. */
-function switchOffInForce({ decryption, workedAt = 0, foundOff = [] }: KeyEntry): SwitchOff | undefined {
+function switchOffInForce(entry: KeyEntry): SwitchOff | undefined {
+  const { decryption, workedAt = 0, foundOff = [] } = entry;
   if (decryption === undefined || decryption.state === 'restored') return undefined;
   if (decryption.at >= workedAt) return decryption;
+  // A slow clock has dated step 2 before the earlier steps, which have rightly seen the key working.
+  if (decryption.at < firstArrival(entry) && workedAt <= earliestStart(entry)) return decryption;
   // Such a run calls no device. Only its plan has seen that the key is off.
   return foundOff.find(({ by, at }) => (by.plannedAt ?? at) > workedAt);
 }
@@ -46,9 +49,13 @@ export function hasRemovedStatement({ unused, destroyed }: KeyEntry): boolean {
 }
 
 /** A slow clock can date step 2 before step 1, or before the key got its first copy or successor. */
-function earliestStart({ encryption, arrivals }: KeyEntry): number {
+function earliestStart(entry: KeyEntry): number {
+  const { encryption } = entry;
+  return Math.max(firstArrival(entry), encryption?.state === 'off' ? encryption.at : 0);
+}
+
+function firstArrival({ arrivals }: KeyEntry): number {
   // An arrival that seems to lie in the future had a fast clock, and says nothing about step 2.
   const times = arrivals.flatMap(({ by }) => by.plannedAt ?? []).filter((at) => at <= Date.now());
-  const arrivedAt = times.length === 0 ? 0 : Math.min(...times);
-  return Math.max(arrivedAt, encryption?.state === 'off' ? encryption.at : 0);
+  return times.length === 0 ? 0 : Math.min(...times);
 }

@@ -1,4 +1,5 @@
 /** The ledger is history. The project has the operator's files of today, and the records that a question adds. */
+
 import { logsUse } from '../device/abilities.ts';
 import type { KeyDevice } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
@@ -6,6 +7,7 @@ import type { CurrentMigration } from './current-migration.ts';
 import type { Reading } from './first-reading.ts';
 import type { TrustRecord } from './trust-record.ts';
 import type { RecordedUse, UsageRecord } from './usage-record.ts';
+import type { Sighting } from './working-again.ts';
 
 export interface Project {
   /** This is another list after each change of their files. */
@@ -16,6 +18,7 @@ export interface Project {
   keysSince(reading: Reading, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]>;
   /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
   readonly bindTrust: TrustRecord['bind'];
+  recordWorking(sighting: Sighting): Promise<void>;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
   readUsage(device: KeyDevice, reported?: RecordedUse): Promise<UsageRecord | null>;
 }
@@ -26,6 +29,7 @@ export const NO_PROJECT: Project = {
   refresh: () => Promise.resolve(),
   keysSince: async (_reading, keys) => keys,
   bindTrust: async () => false,
+  recordWorking: () => Promise.resolve(),
   async readUsage(device) {
     if (logsUse(device)) throw new Error('an audit log can be read only with a state directory');
     return null;

@@ -178,6 +178,7 @@ function addResult(
   const expiresAt = finding === 'expiring' || finding === 'service-need' ? expiryIn(reason) : undefined;
   if (expiresAt !== undefined) entry.expiresAt = expiresAt;
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
+  if (finding === 'denied' && (entry.receipt?.at ?? 0) <= at) entry.receipt = undefined;
   if (FINDINGS[finding].mayGo)
     entry.outcomes = entry.outcomes.map((each) =>
       each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,

@@ -109,11 +109,19 @@ export interface StoredRecord {
   lines(): AsyncIterable<RecordLine>;
 }
 
-/** An inventory or a check replaces the earlier one of the device in one step, unless a newer version wrote that. */
-export async function writeRecord(home: string, head: RecordHead, lines: Iterable<RecordLine>): Promise<void> {
+/**
+ * An inventory or a check replaces the earlier one of the device in one step, unless a newer version wrote that. `part`
+ * keeps apart the refusals of one moment.
+ */
+export async function writeRecord(
+  home: string,
+  head: RecordHead,
+  lines: Iterable<RecordLine>,
+  part = '',
+): Promise<void> {
   const subject =
     head.kind === 'refusal' || head.kind === 'cut-over' ? `${head.device.serial}/${head.at}` : head.device.serial;
-  const path = ledgerPath(home, head.kind, subject);
+  const path = ledgerPath(home, head.kind, subject + part);
   if ((await pathExists(path)) && (await hasNewerHead(path))) return;
   await writeLines(path, `The ${head.kind} of ${head.device.name}`, { format: FORMAT, ...head }, lines);
 }

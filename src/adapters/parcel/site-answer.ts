@@ -71,7 +71,8 @@ async function newestAnswer(parcel: Parcel, files: readonly Packed[]): Promise<A
 
 const WAY_AFTER_NO = `if the copy is lost, roll back the retirement of the key and hand it over again; otherwise ${ASK_AGAIN}`;
 
-const no = (reason: string): SiteAnswer => ({ isConfirmed: false, reason });
+const no = (reason: string): SiteAnswer => ({ isConfirmed: false, isDenied: false, reason });
+const denied = (reason: string): SiteAnswer => ({ isConfirmed: false, isDenied: true, reason });
 
 /** Returns the end of a sentence about the key if the folder has no file with its material. */
 export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnswer | string> {
@@ -82,18 +83,23 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
   if (problem) return no(`its file in ${parcel.folder} does not count: ${problem}`);
   if (!parcel.hasSigners)
     return no(`receipts count only with a signature; add signed-by to ${parcel.name} in the devices file`);
-  if (answered === undefined) return no('no receipt with the signature of a person in signed-by');
+  if (answered === undefined)
+    return no(
+      'no receipt with the signature of a person in signed-by; if the other site has the key, run handover-7-answer there',
+    );
 
   const { packed, answer } = answered;
   if (answer.kind === 'denial')
-    return no(`the other site could not confirm its copy on ${dayOf(answer.at)} (${answer.reason}); ${WAY_AFTER_NO}`);
+    return denied(
+      `the other site could not confirm its copy; ${WAY_AFTER_NO}; it answered on ${dayOf(answer.at)}: ${answer.reason}`,
+    );
 
   // A question that only the folder knows can hold a key back, but only one of this side makes a receipt recent.
   const asked = askedQuestion(parcel);
   const question = asked ?? (await questionIn(parcel));
   const isUnanswered = question !== null && answer.answers !== question.number;
   if (isUnanswered && isAnsweredByEarlierRelease(parcel, question))
-    return no(`the other site has answered the newest question only for other keys; ${WAY_AFTER_NO}`);
+    return denied(`the other site has answered the newest question only for other keys; ${WAY_AFTER_NO}`);
   return {
     isConfirmed: true,
     examined: answer.examined,

@@ -24,6 +24,8 @@ export interface FileServices {
   readonly devices: OpenDevices;
   /** Decides whether a retired key has been unused for `days`. The reason is the end of a sentence about the key. */
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
+  /** Only in a run: records that a retired key has a use again, so that its waiting time ends. */
+  noteIfWorking?(key: KeyRecord, holder: BoundDevice): Promise<void>;
   /** Returns the folders with the certificates of the successors, for the old device with this serial number. */
   certificateFolders?(serial: string): readonly string[];
   /** True if an earlier run has read these cells for the file, and has left it unconverted. */

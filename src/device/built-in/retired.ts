@@ -51,10 +51,12 @@ export const retired = fileAction({
     return [{ level: isReady ? 'note' : 'skip', reason }];
   },
   async perform(connection, { args: { key: old, days } }) {
-    const { device, settings } = boundDevice(connection, old);
+    const holder = boundDevice(connection, old);
+    const { device, settings } = holder;
     const record = await device.read(old, { kcv: false });
     const { isReady, reason } = await judge(connection, old, record, days);
     if (isReady) return done({});
+    await connection.noteIfWorking?.(record, holder);
     const message = `"${record.label}" stays on ${settings.name}: ${reason}`;
     throw new KeyferryError('key-not-permitted', message, { device: settings.name });
   },

@@ -1,10 +1,12 @@
 /** Owns the current files of a project: it reads its migrations, and reads them again when people edit them. */
+
 import { logsUse } from '../../device/abilities.ts';
 import type { CurrentMigration } from '../../ledger/current-migration.ts';
 import { keysSince } from '../../ledger/first-reading.ts';
 import { manifestsIn } from '../../ledger/ledger.ts';
 import type { Project } from '../../ledger/project.ts';
 import type { TrustRecord } from '../../ledger/trust-record.ts';
+import { recordWorking } from '../../ledger/working-again.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
 
 export async function openProject(home: string, given: GivenMigration): Promise<Project> {
@@ -33,6 +35,7 @@ export async function openProject(home: string, given: GivenMigration): Promise<
       trust ??= import('../../ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));
       return await (await trust).bind(statement, keys);
     },
+    recordWorking: (sighting) => recordWorking(home, sighting),
     async readUsage(device, reported) {
       if (!logsUse(device)) return null;
       return await (await import('../../ledger/usage-record.ts')).recordUsage(home, device, reported);

@@ -11,6 +11,7 @@ import { judgeRetirement } from '../../gate/waiting-time.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { OwnedRun } from '../../journal/owned-run.ts';
 import { clockError } from '../../journal/shared-work.ts';
+import { worksAgain } from '../../ledger/working-again.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { ApprovalGate } from '../calls/approval-gate.ts';
@@ -118,6 +119,10 @@ export class RunContext implements RunBasis {
         if (this.stop.isInterrupted) throw new Suspension('stopped', null);
       },
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now: this.clock.now() }),
+      noteIfWorking: async (key, { description, settings: { name } }) => {
+        if (!worksAgain(key, ledger)) return;
+        await ledger.project.recordWorking({ device: { ...description, name }, keys: [key], at: this.clock.now() });
+      },
     });
     this.isResumed = isResumed;
     this.isShared = owned.sharedWork !== undefined;

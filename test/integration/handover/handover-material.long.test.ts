@@ -42,7 +42,8 @@ test.each([
   const receipts = fixture.files('.receipt.txt');
   const { code, stdout, stderr } = await fixture.runAt(home, ANSWER);
   expect([code, stdout + stderr]).toEqual([5, expect.stringMatching(/target has another key with its name/)]);
-  expect(fixture.files('.receipt.txt')).toEqual(receipts);
+  const [name = ''] = Object.keys(receipts);
+  expect(fixture.files('.receipt.txt')).toEqual({ [name]: expect.stringMatching(/^keyferry-denial-v1/) });
 });
 
 test('without the pair and a record of the arrival, the plan says why a key gets no receipt', async () => {

@@ -132,7 +132,8 @@ test('old keys are retired and destroyed only with signed receipts, and the last
   await atDay(31, async () => {
     expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unasked));
     await london.fixture.json('run', 'handover-6-ask.yaml', '--yes');
-    expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unasked));
+    const unanswered = expect.stringMatching(/the question of .* has no answer for it yet/);
+    expect(Object.values(await reasons(london, ...destroy))).toEqual(Array(3).fill(unanswered));
     expect(await summaryOf(berlin, 'handover-7-answer.yaml')).toMatchObject({ migrated: 3 });
     expect(Object.values(await reasons(london, ...destroy))).toEqual([null, null, null]);
   });
