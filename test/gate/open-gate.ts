@@ -1,5 +1,7 @@
 /** Opens the gate over the devices of a fixture, and builds each kind of question about one old key. */
+
 import { join } from 'node:path';
+import type { OpenDevices } from '../../src/device/built-in/connection.ts';
 import { Gate } from '../../src/gate/gate.ts';
 import type { KeyQuestion, Question, QuestionKind } from '../../src/gate/questions.ts';
 import { FINGERPRINT_METHODS } from '../../src/keys/fingerprint.ts';
@@ -16,7 +18,7 @@ const SALT = '00112233445566778899aabbccddeeff';
 /** The device `spare` is the escrow device. `use` also gets the keys of `source`. */
 export function withGate<Result>(
   { dir }: MigrationFixture,
-  use: (gate: Gate, keys: readonly KeyRecord[]) => Promise<Result>,
+  use: (gate: Gate, keys: readonly KeyRecord[], devices: OpenDevices) => Promise<Result>,
 ): Promise<Result> {
   const places = { devices: join(dir, 'devices.yaml'), home: join(dir, '.keyferry') };
   const options = { ...places, hasDevices: true, device: {}, input: {}, retryPin: false };
@@ -26,11 +28,13 @@ export function withGate<Result>(
     try {
       const devices = new Map([...opened.devices].filter(([role]) => role !== 'spare'));
       const escrows = [opened.devices.get('spare') ?? []].flat();
-      const gate = new Gate({ ledger: await ledgerIn(options.home), devices, escrows, salt: SALT, now: Date.now });
-      const fingerprint = { salt: saltBytes(SALT), methods: FINGERPRINT_METHODS };
+      // A folder knows fingerprints with one salt only.
+      const salt = devices.get('target')?.description.salt ?? SALT;
+      const gate = new Gate({ ledger: await ledgerIn(options.home), devices, escrows, salt, now: Date.now });
+      const fingerprint = { salt: saltBytes(salt), methods: FINGERPRINT_METHODS };
       const keys: KeyRecord[] = [];
       for await (const batch of devices.get('source')?.device.inventory({ fingerprint }) ?? []) keys.push(...batch);
-      return await use(gate, keys);
+      return await use(gate, keys, devices);
     } finally {
       await opened.close();
     }

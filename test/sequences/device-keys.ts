@@ -130,6 +130,9 @@ export const deleteFromHsm = (stateDir: string, label: string): void =>
 export const switchOnInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES[use] })));
 
+export const switchOffInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
+  rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags & ~USES[use] })));
+
 /** Gives the keys with this label the form in which the samples of some vendors create them. */
 export function makeUnmodifiable(stateDir: string, label: string): void {
   rewrite(stateDir, label, (object) => {

@@ -17,7 +17,7 @@ inputs:
 export const SIGNER_ID = 0x0100;
 const APPLICATION = { id: 9, password: 'the application' };
 
-type Folder = { readonly dir: string };
+type Folder = { readonly dir: string; readonly device?: string };
 export type NewKey = readonly [command: CommandName, key: Wanted];
 
 export const aSigner = (label: string, id: number, isExportable = true): NewKey => [
@@ -31,11 +31,11 @@ export const aSigner = (label: string, id: number, isExportable = true): NewKey 
 ];
 
 async function inSession<Result>(
-  { dir }: Folder,
+  { dir, device: name = 'source' }: Folder,
   login: Parameters<typeof DeviceClient.open>[1],
   work: (client: DeviceClient) => Promise<Result>,
 ): Promise<Result> {
-  const device = await openSimulatedYubiHsm({ stateDir: join(dir, 'simulated/source') });
+  const device = await openSimulatedYubiHsm({ stateDir: join(dir, 'simulated', name) });
   try {
     const client = await DeviceClient.open(device, login);
     const result = await work(client);

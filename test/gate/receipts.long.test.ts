@@ -1,0 +1,259 @@
+/** A receipt clears nothing that the same copy would not clear on a connected device. */
+import { cpSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import type { NeedName } from '../../src/gate/needs.ts';
+import type { QuestionKind } from '../../src/gate/questions.ts';
+import { deleteFromHsm, generateRsaKek, inHsm, switchOffInHsm } from '../sequences/device-keys.ts';
+import { editFile, encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, screenOf } from '../support/files/listed-data.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { Authority, days, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
+import { preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { questionOf, withGate } from './open-gate.ts';
+import { OPEN_NEEDS } from './open-needs.ts';
+import { openedHandover, stateOf, TwoSites } from './two-sites.ts';
+
+const opened = preparedOnce(openedHandover);
+const [AUTHORITY, WEB] = [new Authority('Real CA'), newPair()];
+const CERTIFICATE = AUTHORITY.issue('web', WEB.publicKey);
+const CAN_GO = /^exit 0: .*can go/;
+
+async function withKeys(count = 1): Promise<TwoSites> {
+  const sites = new TwoSites(await opened());
+  await sites.london.fill('archive-', count);
+  return sites;
+}
+
+async function handedOver(then?: (sites: TwoSites) => unknown, count = 1): Promise<TwoSites> {
+  const sites = await withKeys(count);
+  await sites.handOver();
+  await then?.(sites);
+  return sites;
+}
+
+async function withCertifiedKey(berlin = opened()): Promise<TwoSites> {
+  const sites = new TwoSites(await berlin);
+  await sites.london.labels('source');
+  await putPair(sites.london, 'web', WEB, true);
+  await putCertificate(sites.london, 'source', 'web', CERTIFICATE);
+  return sites;
+}
+
+async function withRsaKey(berlin = opened()): Promise<TwoSites> {
+  const sites = new TwoSites(await berlin);
+  await sites.london.labels('source');
+  await generateRsaKek(stateOf(sites.london, 'source'), 'kek', { id: '01', isExportable: true });
+  await sites.handOver();
+  return sites;
+}
+
+async function loseCopy(sites: TwoSites): Promise<void> {
+  deleteFromHsm(stateOf(sites.berlin, 'target'), OLD_KEY);
+  await sites.answer();
+}
+
+async function addNamesake({ london, berlin }: TwoSites): Promise<void> {
+  const { keys } = await london.json<{ keys: { id: string }[] }>(0, 'keys', 'source');
+  const name = { LABEL: OLD_KEY, ID: Buffer.from(keys[0]?.id ?? '', 'hex') };
+  const attributes = template({ ...name, TOKEN: true, VALUE_LEN: 32, ENCRYPT: true, DECRYPT: true });
+  await inHsm(stateOf(berlin, 'target'), ({ module, session }) =>
+    module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, attributes),
+  );
+}
+
+function listFileUnder({ london }: TwoSites, key: string): void {
+  london.write(MANIFEST, HEADING + encryptFile(london, 'a.bin', key));
+  london.describe(LISTED);
+}
+
+async function pairOfBackup(): Promise<TwoSites> {
+  const sites = new TwoSites(await opened());
+  await sites.london.labels('source');
+  const id = Buffer.from('1kf-backup').toString('hex');
+  await generateRsaKek(stateOf(sites.london, 'source'), 'kek', { id, isExportable: true });
+  await sites.handOver();
+  switchOffInHsm(stateOf(sites.berlin, 'target'), 'kek', 'unwrap');
+  await sites.answer();
+  sites.london.describe('inputs: { allow_lost: unwrap }');
+  return sites;
+}
+
+async function importIntoKms({ london }: TwoSites): Promise<void> {
+  const cloud = simulated('cloud', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
+  editFile(london, 'devices.yaml', 'approvers:', `${cloud}approvers:`);
+  editFile(london, 'migration.yaml', 'to: target', 'to: cloud');
+  await london.migrate(4);
+}
+
+/**
+ * The first situation of each need in open-needs.ts, as it arises in a handover. The other needs are about successors,
+ * about the hash of a key in AWS KMS, or about other computers.
+ */
+const SITUATIONS: readonly (readonly [NeedName, RegExp, () => Promise<TwoSites>])[] = [
+  ['backups', /nobody can open it without this key pair/, pairOfBackup],
+  [
+    'records',
+    /a kind of record that this keyferry does not know/,
+    () => handedOver(({ london }) => london.write('.keyferry/ledger/hold-0123456789abcdef.jsonl', '{"format":1}\n')),
+  ],
+  ['escrow', /spare has no exportable copy/, () => handedOver(({ london }) => london.describe('escrow: spare'))],
+  ['material', /may need it again/, () => handedOver(importIntoKms)],
+  ['key', /the other site could not confirm its copy/, () => handedOver(loseCopy)],
+  [
+    'uses',
+    /its copy at the other site cannot wrap/,
+    () =>
+      handedOver(async (sites) => {
+        switchOffInHsm(stateOf(sites.berlin, 'target'), OLD_KEY, 'wrap');
+        await sites.answer();
+      }),
+  ],
+  [
+    'certificates',
+    /the other site lacks its certificate/,
+    async () => {
+      const sites = await withCertifiedKey();
+      await sites.handOver('-i', 'without_certificates=true');
+      return sites;
+    },
+  ],
+  ['files', /a\.bin still needs it/, () => handedOver((sites) => listFileUnder(sites, OLD_KEY))],
+  ['untried-files', /a\.bin may need it/, () => handedOver((sites) => listFileUnder(sites, 'archive-0002'), 2)],
+  [
+    'unlisted-data',
+    /its copy at the other site decrypts old data with rsa-pkcs1;/,
+    () => withRsaKey(openedHandover(simulated('target', 'cloudhsm', ', fips: true'))),
+  ],
+  [
+    'name',
+    /another key at the other site has the same label and id/,
+    async () => {
+      const sites = await withKeys();
+      await addNamesake(sites);
+      await sites.handOver();
+      return sites;
+    },
+  ],
+  ['applications', /no migration of its device says without-switch-off/, () => handedOver()],
+];
+
+/** The other questions are about a copy that the same run creates, or that it takes back. */
+const WITH_RECEIPT: readonly QuestionKind[] = [
+  'check',
+  'retire',
+  'switch-off',
+  'destroy',
+  'bare-switch-off',
+  'bare-destroy',
+];
+
+test.each(SITUATIONS)('the need %s blocks the same questions behind a receipt', async (need, says, prepare) => {
+  const { blocks, unused } = OPEN_NEEDS.find((each) => each.need === need) ?? expect.fail(need);
+  const { london } = await prepare();
+  await withGate(london, async (gate, all) => {
+    const keys = all.toSorted((one, other) => one.label.localeCompare(other.label));
+    for (const kind of WITH_RECEIPT.filter((each) => blocks.includes(each))) {
+      const question = questionOf(kind, { gate, keys, file: '', arrival: 'copy', laterLosses: [], unused });
+      const verdict = await gate.judge(Object.assign(question, { isSuccessorRequired: true }));
+      expect(verdict, kind).toMatchObject({ isBlocked: true, reason: expect.stringMatching(says) });
+    }
+  });
+});
+
+test('an RSA key needs no statement if the other site has all paddings', async () => {
+  expect(await (await withRsaKey()).check()).toMatch(CAN_GO);
+});
+
+test('the newest answer counts, also against an older copy of the folder', async () => {
+  const sites = await handedOver();
+  const older = join(sites.berlin.dir, 'older');
+  cpSync(sites.stick, older, { recursive: true });
+  expect(await sites.check()).toMatch(CAN_GO);
+  await loseCopy(sites);
+  expect(await sites.check()).toMatch(/^exit 5.*CANNOT CONFIRM/);
+  cpSync(older, sites.stick, { recursive: true });
+  expect(await sites.check()).toMatch(/^exit 5.*CANNOT CONFIRM/);
+
+  await sites.handOver();
+  expect(await sites.check()).toMatch(CAN_GO);
+  await sites.ask();
+  expect(await sites.check()).toMatch(/^exit 5.*has no answer for it yet/);
+  await sites.answer();
+  expect(await sites.check()).toMatch(CAN_GO);
+});
+
+test('a renewed certificate must arrive, and packing it makes no old receipt recent', async () => {
+  const sites = await withCertifiedKey();
+  await sites.handOver();
+  await putCertificate(sites.london, 'source', 'web', AUTHORITY.issue('web', WEB.publicKey, days(0, 500)));
+  expect(await sites.check()).toMatch(/^exit 5.*the other site lacks its certificate/);
+  await atDay(31, async () => {
+    await sites.pack();
+    expect(await sites.check()).toMatch(/^exit 5.*nobody was asked/);
+    await sites.handOver();
+    expect(await sites.check()).toMatch(CAN_GO);
+  });
+});
+
+test('a file counts for a certificate only if the other site cannot store it', async () => {
+  const sites = await withCertifiedKey();
+  await sites.handOver('-i', 'without_certificates=true');
+  mkdirSync(join(sites.london.dir, 'certificates'));
+  sites.london.write('certificates/web.pem', `${CERTIFICATE}`);
+  expect(await sites.check()).toMatch(/^exit 5.*lacks its certificate/);
+  editFile(sites.berlin, 'devices.yaml', 'simulated/target', 'simulated/target, capabilities: { certificates: false }');
+  await sites.answer();
+  expect(await sites.check()).toMatch(CAN_GO);
+});
+
+test('the receipt of a simulator clears no real key', async () => {
+  const { london } = await handedOver();
+  await withGate(london, async (gate, keys, devices) => {
+    Object.assign(devices.get('source')?.description ?? {}, { trust: 'hardware' });
+    const question = questionOf('switch-off', { gate, keys, file: '', arrival: 'copy', laterLosses: [] });
+    expect(await gate.judge(question)).toMatchObject({ isBlocked: true, finding: 'simulated' });
+  });
+});
+
+const asEarlierRelease = (receipt: string): string => receipt.replace(/ \{".*/, '');
+
+test('a receipt of an earlier release allows steps 1 and 2, and is renewed after the handover was closed', async () => {
+  const sites = await handedOver();
+  const { london, berlin } = sites;
+  await berlin.json(0, 'run', 'handover-4-close', '-i', 'name=h', '--yes');
+  sites.rewriteReceipts(asEarlierRelease);
+  const way = /upgrade keyferry at the other site, then run handover-6-ask/;
+  expect(await sites.check()).toMatch(way);
+  for (const step of ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting'])
+    expect(await london.json(0, 'run', step, '-i', 'prefix=', '--yes')).toHaveProperty('summary.migrated', 1);
+
+  const plan = () =>
+    screenOf(london, 'plan', 'retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna');
+  await atDay(31, async () => {
+    expect(await plan()).toMatch(way);
+    await sites.ask();
+    await sites.answer();
+    expect(await plan()).toMatch(/1 of 1 keys? will be destroyed/);
+  });
+});
+
+test('an earlier release says no by leaving a key out of its answer', async () => {
+  const sites = await handedOver(undefined, 2);
+  await sites.ask();
+  await sites.answer();
+  sites.rewriteReceipts((text) => asEarlierRelease(text.includes(OLD_KEY) ? text.replace(/answers: .*\n/, '') : text));
+  const plan = await screenOf(sites.london, 'plan', 'retire-keys-1-stop-encrypting', '-i', 'prefix=');
+  expect(plan).toMatch(/1 the other site has answered the newest question only for other keys/);
+});
+
+test('a receipt keeps the form that release 0.5.0 reads, and does not count without a field', async () => {
+  const sites = await handedOver();
+  sites.rewriteReceipts((text) => {
+    expect(text).toMatch(/^keyferry-receipt-v1\nfile: \S+\nsha256: [0-9a-f]{64}\ndevice: .*\nat: \S+\n$/);
+    return text.replace('"isSimulated":true,', '');
+  });
+  expect(await sites.check()).toMatch(/^exit 5.*no receipt/);
+});
