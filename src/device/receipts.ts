@@ -73,7 +73,10 @@ export function whyStale(receipt: Confirmation, since: number, packedAt = 0): st
   const isAwaited = unansweredSince !== undefined && unansweredSince >= since;
   const way = isAwaited ? 'run handover-7-answer at the other site' : ASK_AGAIN;
   if (examined === undefined)
-    return `its receipt is from keyferry 0.5.0 or earlier, and does not say what the copy can do; upgrade keyferry at the other site, then ${way}`;
+    return (
+      'its receipt is from keyferry 0.5.0 or earlier, and does not say what the copy can do; ' +
+      `upgrade keyferry at the other site, then ${way}`
+    );
   if (isAwaited) return `the question of ${dayOf(unansweredSince)} has no answer for it yet; ${way}`;
   if (unansweredSince === undefined && Math.max(askedAt, Math.min(packedAt, outdatedAt)) >= since) return null;
   return `nobody was asked since ${dayOf(since)} whether its copy still exists; ${way}`;

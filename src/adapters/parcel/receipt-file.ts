@@ -31,7 +31,8 @@ export interface Denial extends Answer {
 
 const END = 'at: (?<at>\\S+)\\n(?:answers: (?<answers>[0-9a-f]{32})\\n)?$';
 const RECEIPT_FORM = new RegExp(
-  `^keyferry-receipt-v1\\nfile: (?<file>\\S+)\\nsha256: (?<sha256>[0-9a-f]{64})\\ndevice: (?<device>.*?)(?: (?<copy>\\{".*))?\\n${END}`,
+  '^keyferry-receipt-v1\\nfile: (?<file>\\S+)\\nsha256: (?<sha256>[0-9a-f]{64})\\n' +
+    `device: (?<device>.*?)(?: (?<copy>\\{".*))?\\n${END}`,
 );
 const DENIAL_FORM = new RegExp(`^keyferry-denial-v1\\nfile: (?<file>\\S+)\\nreason: (?<reason>[ -~]*)\\n${END}`);
 

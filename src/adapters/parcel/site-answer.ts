@@ -45,7 +45,8 @@ function filesOf(parcel: Parcel, old: KeyRef): readonly Packed[] | string {
   if (files.length > 0) return files.sort((one, other) => revisionOf(other.file) - revisionOf(one.file));
   return named.every((packed) => holds(parcel, packed, old) === false)
     ? `no file of this key in ${folder}: the key that was packed under its name has other material; pack it again`
-    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; use the state directory that packed it, or pack it again`;
+    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; ` +
+        'use the state directory that packed it, or pack it again';
 }
 
 interface Answered {
@@ -69,7 +70,7 @@ async function newestAnswer(parcel: Parcel, files: readonly Packed[]): Promise<A
   return newest.find(({ answer }) => answer.kind === 'receipt') ?? newest[0];
 }
 
-const WAY_AFTER_NO = `if the copy is lost, roll back the retirement of the key and hand it over again; otherwise ${ASK_AGAIN}`;
+const WAY_AFTER_NO = `if the copy is lost, roll back any retirement and hand it over again; otherwise ${ASK_AGAIN}`;
 
 const no = (reason: string): SiteAnswer => ({ isConfirmed: false, isDenied: false, reason });
 const denied = (reason: string): SiteAnswer => ({ isConfirmed: false, isDenied: true, reason });
@@ -85,13 +86,15 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
     return no(`receipts count only with a signature; add signed-by to ${parcel.name} in the devices file`);
   if (answered === undefined)
     return no(
-      'no receipt with the signature of a person in signed-by; if the other site has the key, run handover-7-answer there',
+      'no receipt with the signature of a person in signed-by; ' +
+        'if the other site has the key, run handover-7-answer there',
     );
 
   const { packed, answer } = answered;
   if (answer.kind === 'denial')
     return denied(
-      `the other site could not confirm its copy; ${WAY_AFTER_NO}; it answered on ${dayOf(answer.at)}: ${answer.reason}`,
+      `the other site could not confirm its copy; ${WAY_AFTER_NO}; ` +
+        `it answered on ${dayOf(answer.at)}: ${answer.reason}`,
     );
 
   // A question that only the folder knows can hold a key back, but only one of this side makes a receipt recent.

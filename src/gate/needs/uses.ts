@@ -60,7 +60,8 @@ async function forgottenUses(key: KeyAtRisk, copy: FoundCopy | FoundReceipt): Pr
   const forgotten = earlier.filter((use) => !known.includes(use) && !kept.includes(use));
   const lost = forgotten.filter((use) => !search.allowedLosses?.includes(use));
   if (lost.length > 0) {
-    const reason = `its copy ${placeOf(copy)} ${lacking(lost)}, although its copy on ${escrow?.holder.settings.name} can`;
+    const spare = escrow?.holder.settings.name;
+    const reason = `its copy ${placeOf(copy)} ${lacking(lost)}, although its copy on ${spare} can`;
     return { ...open('lost-use', reason), lost };
   }
   if (forgotten.length > 0) return met(stays.consent([...(copy.waived ?? []), ...forgotten]));
