@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { defineConfig } from 'vitest/config';
 import { once } from '../../vitest.config.ts';
-import { atFullSize, SOAK_WORKERS } from './soak.config.ts';
+import { atFullSize, SOAK_WORKERS } from './full-size.ts';
 
 const SEED = process.env.KEYFERRY_SEARCH_SEED ?? String(randomInt(2 ** 31));
 const FILES = ['test/**/*.night.test.ts', 'test/property/*.test.ts'];

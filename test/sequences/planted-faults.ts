@@ -65,7 +65,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replacements: [
       atStartOf(
         'adapters/files/listed/current-rows.js',
-        'async function rewrittenCells(file, record, onUnproven)',
+        'async function rewrittenCells(file, { hasOriginal }, record, onUnproven)',
         'return null;',
       ),
     ],

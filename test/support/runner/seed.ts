@@ -1,2 +1,2 @@
-/** The seed of all generated input. It is fixed, so that a commit always gets one result. The night's search draws it. */
+/** The seed of generated input is fixed, so that a commit always gets one result. The night's search draws it. */
 export const SEED = Number(process.env.KEYFERRY_SEARCH_SEED ?? 1);
