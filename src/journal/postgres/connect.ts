@@ -7,7 +7,7 @@ import { passwordFor, takePassword } from './password.ts';
 
 export async function connect(url: URL, answerMs: number): Promise<Client> {
   takePassword();
-  const isOpen = !url.searchParams.has('sslmode') && process.env.PGSSLMODE === undefined;
+  const isOpen = sslModeOf(url) === undefined;
   if (!isOpen || isSocket(url)) return await open(url, answerMs);
   try {
     return await open(url, answerMs, { rejectUnauthorized: false });
@@ -24,8 +24,13 @@ const isSocket = (url: URL): boolean => (url.searchParams.get('host') ?? '').sta
  * connection).
  */
 const wantsClearText = (error: unknown): boolean =>
-  error instanceof Error &&
-  (error.message.includes('does not support SSL') || ('code' in error && error.code === '28000'));
+  lacksTls(error) || (error instanceof Error && 'code' in error && error.code === '28000');
+
+/** The client gives this error no code. */
+export const lacksTls = (error: unknown): boolean =>
+  error instanceof Error && error.message.includes('does not support SSL');
+
+export const sslModeOf = (url: URL): string | undefined => url.searchParams.get('sslmode') ?? process.env.PGSSLMODE;
 
 async function open(url: URL, answerMs: number, ssl?: false | { readonly rejectUnauthorized: false }): Promise<Client> {
   const { default: pg } = await import('pg');

@@ -6,7 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, QueryResult } from 'pg';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { SCHEMA_VERSION } from '../sqlite/schema.ts';
-import { connect } from './connect.ts';
+import { connect, lacksTls, sslModeOf } from './connect.ts';
+import { certificateAdvice, isWeakerInPsql, NO_TLS_ADVICE, withDifference } from './tls-advice.ts';
 
 /**
  * - `targets`: the serial numbers of the devices that the run changes.
@@ -14,7 +15,7 @@ import { connect } from './connect.ts';
  * - `ranges`: items that a machine has taken and not finished.
  * - `ticket`: the number that the writer gave to the entry before it knew its place.
  * - `until`: when a process seems to be dead if it gives no sign of life.
- * - `version`: the version of the newest journal, and of these tables (SCHEMA_VERSION).
+ * - `version`: the version of the newest journal, and of these tables (SCHEMA_VERSION or RECORDS_VERSION).
  * - `is_doubted`: the process has seemed to be dead, and got time for one more sign of life.
  */
 const CREATE_TABLES = `
@@ -41,6 +42,15 @@ const CREATE_TABLES = `
   INSERT INTO keyferry.version VALUES (${SCHEMA_VERSION});
 `;
 
+/**
+ * The version of a database that has records of the ledger; see shared-records.ts. Releases up to 0.5.0 would destroy
+ * keys without a look at these records, and refuse this version. The next version of journals must be higher.
+ */
+export const RECORDS_VERSION = 3;
+
+/** The number only has to be the same for all processes that create tables. */
+export const LOCK_TABLES = 'SELECT pg_advisory_xact_lock(1264937318)';
+
 export type Query = (text: string, values?: readonly unknown[]) => Promise<QueryResult>;
 
 /** How long a process keeps its work after its last sign of life. The URL parameter `keyferry_lease` changes it. */
@@ -55,21 +65,14 @@ const IDLE_MS = 5_000;
  * Errors that pass: the connection was lost (08), transactions disturbed each other (40), the disk is full or there are
  * too many connections (53), the server starts, stops or has a damaged disk (57, 58), this process was stopped within a
  * transaction (25P03), or another server is about to take over (25006). Other codes of five characters mean that the
- * server has refused a statement. 08P01 does too: it names an error of the protocol.
+ * server has refused a statement. 08P01 names an error of the protocol, but PgBouncer also reports an outage with it
+ * (https://github.com/pgbouncer/pgbouncer, src/proto.c).
  */
-const PASSING = /^(08(?!P01)|40|53|57|58|25P03|25006)/;
+const PASSING = /^(08|40|53|57|58|25P03|25006)/;
 
-/** Maps the codes of errors, from the server or from TLS, to advice for the operator. */
-const HINTS: readonly (readonly [code: RegExp, hint: string])[] = [
-  [
-    /CERT|SIGNATURE/,
-    'Check the certificate of the server. If your own authority has issued it, add sslrootcert=FILE to the address.',
-  ],
-  [
-    /^42501$/,
-    'Ask the owner of the database to run: CREATE SCHEMA keyferry AUTHORIZATION "USER", with the user of the address.',
-  ],
-];
+export const INSUFFICIENT_PRIVILEGE = '42501';
+const SCHEMA_ADVICE =
+  'Ask the owner of the database to run: CREATE SCHEMA keyferry AUTHORIZATION "USER", with the user of the address.';
 
 /**
  * The databases in which this process has seen the tables. If they are missing later, or the whole database (3D000),
@@ -85,6 +88,8 @@ export class Database {
    */
   clockAheadMs = 0;
   readonly #url: URL;
+  /** As the operator has given it. */
+  readonly #sslMode: string | undefined;
   #client: Promise<Client> | null = null;
   #begin = 'BEGIN';
   #outageMs = OUTAGE_MS;
@@ -115,9 +120,9 @@ export class Database {
       throw new KeyferryError('usage', 'keyferry_lease must be a number of seconds from 1 to 3600.');
     this.leaseMs = 1_000 * seconds;
     url.searchParams.delete('keyferry_lease');
+    this.#sslMode = sslModeOf(url);
     // The client checks certificates with these values too, but it prints a warning about its next version.
-    if (/^(prefer|require|verify-ca)$/.test(url.searchParams.get('sslmode') ?? ''))
-      url.searchParams.set('sslmode', 'verify-full');
+    if (isWeakerInPsql(url.searchParams.get('sslmode') ?? '')) url.searchParams.set('sslmode', 'verify-full');
     this.#url = url;
   }
 
@@ -191,12 +196,18 @@ export class Database {
         throw new KeyferryError('journal-unreachable', `The database ${this.#place} cannot be used: ${reason}.`, {
           cause,
           scope: isRefused ? 'run' : 'transient',
-          hint: HINTS.find(([codes]) => codes.test(code))?.[1],
+          hint: this.#adviceFor(cause, code),
         });
       }
     });
     this.#last = turn.catch(() => undefined);
     return turn;
+  }
+
+  #adviceFor(cause: unknown, code: string): string | undefined {
+    if (code === INSUFFICIENT_PRIVILEGE) return SCHEMA_ADVICE;
+    const advice = lacksTls(cause) ? NO_TLS_ADVICE : certificateAdvice(code, this.#url);
+    return advice && withDifference(advice, this.#sslMode);
   }
 
   async #connect(): Promise<Client> {
@@ -214,8 +225,7 @@ export class Database {
             scope: 'transient',
           });
         await client.query('BEGIN');
-        // The number only has to be the same for all processes that create the tables.
-        await client.query('SELECT pg_advisory_xact_lock(1264937318)');
+        await client.query(LOCK_TABLES);
         if (!(await isThere())) await createTables(client);
         await client.query('COMMIT');
       }
@@ -231,7 +241,7 @@ export class Database {
       // An entry counts only when it is on disk, and an administrator can switch that off for a user.
       if (rows[0]?.sync === 'off') this.#begin += '; SET LOCAL synchronous_commit = on';
       prepared.add(this.#place);
-      if (Number(rows[0]?.version) <= SCHEMA_VERSION) return client;
+      if (Number(rows[0]?.version) <= Math.max(SCHEMA_VERSION, RECORDS_VERSION)) return client;
       throw new KeyferryError('journal-newer', `A newer version of keyferry uses the database ${this.#place}.`);
     } catch (error) {
       await client.end().catch(() => undefined);

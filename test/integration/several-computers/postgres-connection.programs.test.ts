@@ -1,7 +1,9 @@
 /** How keyferry connects to the database of a journal: like psql, as far as its users can see it. */
+
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Database } from '../../../src/journal/postgres/database.ts';
 import { passwordFor } from '../../../src/journal/postgres/password.ts';
@@ -68,8 +70,23 @@ test('a connection is encrypted as soon as the server can do that', async () => 
   const database = await server.createDatabase();
   const isEncrypted = () => ask(database.url(), 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()');
   expect(await isEncrypted()).toBe(false);
-  await server.useTls();
+  const hintFor = async (url: string) => errorOf(await runsIn(url)).hint;
+  expect(await hintFor(database.url({ sslmode: 'prefer' }))).toContain('sslmode=disable');
+  const sslrootcert = await server.useTls();
   expect(await isEncrypted()).toBe(true);
+
+  // These modes check less in psql. A refusal says what the address lacks.
+  const otherRoot = join(dir, 'other-root.pem');
+  writeFileSync(otherRoot, rootCertificates[0] ?? '');
+  for (const sslmode of ['prefer', 'require', 'verify-ca']) {
+    expect(await hintFor(database.url({ sslmode }))).toMatch(
+      new RegExp(`add sslrootcert=FILE.*${sslmode} as verify-full`),
+    );
+    expect(await hintFor(database.url({ sslmode, sslrootcert: otherRoot }))).toContain(`to ${otherRoot}`);
+    const complete = database.url({ sslmode, sslrootcert });
+    expect(await hintFor(complete.replace('127.0.0.1', '127.1'))).toMatch(/^Write a host name/);
+    expect(await runsIn(complete)).toMatchObject({ code: 0 });
+  }
 });
 
 test('an entry is on disk when the database has confirmed it, also if the user has switched that off', async () => {
@@ -132,6 +149,15 @@ test('an error of the socket is a lost connection, although its code looks like 
   const broken = Object.assign(new Error('write EPIPE'), { code: 'EPIPE', syscall: 'write' });
   await expect(database.transaction(() => Promise.reject(broken))).rejects.toMatchObject({ scope: 'transient' });
   await expect(database.transaction((query) => query('SELECT nothing'))).rejects.toMatchObject({ scope: 'run' });
+  await database.close();
+});
+
+test('a run waits through an outage that PgBouncer reports as an error of the protocol', async () => {
+  const database = new Database((await server.createDatabase()).url());
+  const statements = ["DO $$ BEGIN RAISE 'query_wait_timeout' USING ERRCODE = '08P01'; END $$", 'SELECT 1'];
+  expect(await database.transactionWithRetry((query) => query(statements.shift() ?? ''))).toMatchObject({
+    rowCount: 1,
+  });
   await database.close();
 });
 
