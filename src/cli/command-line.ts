@@ -2,7 +2,8 @@
  * The command line: the commands, the format of help, and how a command runs. Errors from commander become `usage`
  * errors and keep their suggestion of a similar name.
  */
-import { join, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { quotedPath } from '../encoding/shell-word.ts';
 import { capitalised } from '../encoding/wording.ts';
@@ -106,6 +107,24 @@ async function enterProject(shell: Shell, program: Command, command: Command): P
   await shell.mention(`Using the migration in ${resolve(folder)}.`);
 }
 
+/** Points the default paths at the folder of `--migration`. Suggested commands repeat them as if they were typed. */
+async function followMigration(shell: Shell, program: Command, command: Command): Promise<void> {
+  const { homeOfMigration, isInWorkingFolder } = await import('../session/project/named-migration.ts');
+  const { migration, home, devices } = command.optsWithGlobals<CommonOptions & { readonly migration: string }>();
+  // The command itself reports a missing file.
+  if (!existsSync(migration) || isInWorkingFolder(migration)) return;
+  const hasDevices = isTyped(command, 'devices');
+  const found = isTyped(command, 'home') ? { home } : await homeOfMigration(migration, { home, devices, hasDevices });
+  if (found.notice !== undefined) await shell.notice(found.notice);
+  if (found.home !== home) {
+    program.setOptionValueWithSource('home', found.home, 'cli');
+    await shell.mention(`Using the state directory ${resolve(found.home)}.`);
+  }
+  const beside = join(dirname(migration), devices);
+  if (!hasDevices && !existsSync(devices) && existsSync(beside))
+    program.setOptionValueWithSource('devices', beside, 'cli');
+}
+
 export function createProgram(shell: Shell): Command {
   const { stdout, stderr } = shell.io;
   const program: Command = new Command('keyferry')
@@ -141,8 +160,9 @@ export function createProgram(shell: Shell): Command {
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);
   program.hook('preAction', async (_program, command) => {
-    shell.io.carried = carriedBy(command);
     shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
+    if (isTyped(command, 'migration')) await followMigration(shell, program, command);
+    shell.io.carried = carriedBy(command);
     if (!WITHOUT_PROJECT.includes(command.name())) await enterProject(shell, program, command);
   });
   addStartCommands(program, shell);

@@ -73,6 +73,11 @@ export async function recordMigration(home: string, { file, migration, from }: M
   }
 }
 
+/** True if a command has recorded this file in the state directory. */
+export async function knowsMigration(home: string, file: string): Promise<boolean> {
+  return (await recordedPlaces(home)).some(({ path }) => realPath(path) === realPath(file));
+}
+
 /** Newest first. */
 async function recordedPlaces(home: string): Promise<readonly MigrationLocation[]> {
   const folder = join(realPath(home), FOLDER);
