@@ -16,8 +16,9 @@ export const execute =
   async (...passed: readonly unknown[]): Promise<void> => {
     const command = passed.at(-1) as Command;
     const { home, journal, trace } = command.optsWithGlobals<{ home: string; journal?: string; trace?: string }>();
-    if (journal !== undefined) await (await import('../journal/run-store.ts')).fetchSharedRuns(home, journal);
-    const work = (): Promise<number> => run(command, ...(passed.slice(0, -2) as unknown as Given));
+    const { withDatabase } = await import('../session/project/shared-database.ts');
+    const work = (): Promise<number> =>
+      withDatabase(shell, { home, journal }, () => run(command, ...(passed.slice(0, -2) as unknown as Given)));
     shell.exitCode =
       trace === undefined ? await work() : await (await import('./trace.ts')).withTrace(trace, command.name(), work);
   };
@@ -503,6 +504,10 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--items', 'list all objects', false)
     .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
+    .option(
+      '--without-computer <NAME>',
+      'with --journal: state that this computer is gone, and set aside its objections; the evidence records that',
+    )
     .addHelpText(...example('keyferry check classic cluster', 'keyferry check classic cluster --leave leave.csv'))
     .action(startingDevices(shell, async () => (await import('./commands/check.ts')).check));
   program

@@ -21,6 +21,7 @@ export const CAUSES = {
   'no-backup': 'no mark, run or folder shows that it belongs to a backup',
   'no-token-name': 'its copy or successor has no label or id on an open PKCS#11 device',
   'not-stated': 'no statement that it is unused is in force',
+  'no-objection': 'no check of another computer objects',
   reversible: 'it only loses a use, which a rollback switches on again',
   'switched-on-again': 'this rollback switches the uses of its source on again',
   'own-object': 'keyferry has created it for its own work',

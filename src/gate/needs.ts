@@ -12,6 +12,7 @@ import { escrow } from './needs/escrow.ts';
 import { hmacHash } from './needs/hmac-hash.ts';
 import { keyItself } from './needs/key-itself.ts';
 import { listedFiles } from './needs/listed-files.ts';
+import { objections } from './needs/objections.ts';
 import { ownName } from './needs/own-name.ts';
 import { readableRecords } from './needs/readable-records.ts';
 import { serviceMaterial } from './needs/service-material.ts';
@@ -115,7 +116,7 @@ export const NEEDS = {
     warns: [],
     judge: ownName,
   }),
-  // These two needs come last, because `retire` takes a key that is open only here through step 2.
+  // These two needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({
     title: 'remaining use',
     blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
@@ -127,6 +128,13 @@ export const NEEDS = {
     blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
     warns: [],
     judge: untriedFiles,
+  }),
+  // This need must hide no finding of this computer, because the other computers have to learn of that too.
+  objections: need({
+    title: 'other computers',
+    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: [],
+    judge: objections,
   }),
 };
 

@@ -61,3 +61,16 @@ export interface SharedWork {
   /** True if another machine works on the run now. */
   hasHelpers(): Promise<boolean>;
 }
+
+/** One version of a file of the ledger, as the database of the journals lists it. */
+export interface RecordVersion {
+  /** The name of the file in the folder `ledger/`. */
+  readonly name: string;
+  /** Identifies the name and the content. */
+  readonly digest: string;
+  /** The computer and the state directory that have written this version. */
+  readonly host: string;
+  readonly home: string;
+  /** True if that state directory, or a copy of it, has written a later version. */
+  readonly isReplaced: boolean;
+}

@@ -2,19 +2,20 @@
  * Binds each row of the list `leave` to the objects that the row named at its first check. If such an object changes,
  * or another object takes its name, the row no longer covers it, and somebody must edit the row. The state directory
  * remembers every row that has ever named an object of the device. So deleting the row, or using another list, does not
- * remove the binding.
+ * remove the binding. A row that another computer of the same database has bound is not bound again. If two computers
+ * have bound it without knowing of each other, both bindings must fit, so the later one never undoes the earlier one.
  */
 
 import { createHash } from 'node:crypto';
-import type { BoundDevice } from '../device/adapter.ts';
+import { type BoundDevice, isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { addTo } from '../lists-by-key.ts';
-import { pathExists } from '../storage/write-file.ts';
-import type { Content, Seal } from './content-seals.ts';
+import { addTo, groupBy } from '../lists-by-key.ts';
+import { type Content, contentsOfObject, type Seal } from './content-seals.ts';
 import type { Decision } from './entry.ts';
 import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
 import { typesOf } from './leave-types.ts';
 import { ledgerPath, valuesIn, writeLines } from './records.ts';
+import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = 1;
 
@@ -31,7 +32,7 @@ export interface Subject {
   /** True if the record of the last check shows that `earlier` is about other material. */
   readonly isEarlierAboutOther?: boolean;
   /** Is called only if a decision names the object. A decision must cover all of the contents. */
-  contents(): readonly Content[];
+  contents(salt: string): readonly Content[];
 }
 
 const digestOf = (...parts: readonly string[]): string =>
@@ -47,21 +48,34 @@ const rowName = ({ form, id, by, reason, type }: NamingRow): string =>
 const subjectOf = ({ settings, description }: BoundDevice): string =>
   description.adapter === 'keystore' ? `${settings.name}/${description.label}` : description.serial;
 
+/** The bindings of one computer. */
+interface BindingFile {
+  readonly path: string;
+  /** The salt of its seals, in hex. */
+  readonly salt: string;
+  readonly rows: ReadonlySet<string>;
+  /** Maps a row and an object to the bindings. Several objects can have one name. */
+  readonly bindings: ReadonlyMap<string, readonly Binding[]>;
+}
+
+const nameOfObject = ({ kind, id, label }: OtherObject): string => `${kind}/${id}/${label}`;
+
 export class Decisions {
   readonly #path: string;
   readonly #leave: LeaveList | null;
-  /** The salt of all seals, in hex. */
-  salt: string;
-  /** The rows that were bound before this check. */
-  readonly #bound = new Set<string>();
-  /** Maps a row and an object to the bindings. Several objects can have one name. */
-  readonly #bindings = new Map<string, Binding[]>();
+  /** The salt of new seals, in hex. */
+  readonly salt: string;
+  /** The bindings from before this check. Those of this computer come first. */
+  readonly #files: readonly BindingFile[];
+  /** Maps each of `otherSalts` to the objects of the device, by their names. */
+  readonly #objects = new Map<string, ReadonlyMap<string, readonly OtherObject[]>>();
   readonly #added: Binding[] = [];
 
-  private constructor(path: string, leave: LeaveList | null, salt: string) {
+  private constructor(path: string, leave: LeaveList | null, salt: string, files: readonly BindingFile[]) {
     this.#path = path;
     this.#leave = leave;
-    this.salt = salt;
+    this.#files = files;
+    this.salt = files[0]?.salt ?? salt;
   }
 
   /**
@@ -70,9 +84,23 @@ export class Decisions {
    */
   static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<Decisions> {
     const path = ledgerPath(home, 'decisions', subjectOf(old));
-    const decisions = new Decisions(path, leave, salt);
-    if (await pathExists(path)) await decisions.#read();
-    return decisions;
+    const files = await Promise.all((await versionsOf(home, path)).map(readBindings));
+    return new Decisions(path, leave, salt, files);
+  }
+
+  /** Computers that have begun alone have different salts. Give `noteObjects` the list of the device for each. */
+  get otherSalts(): ReadonlySet<string> {
+    return new Set(this.#files.map(({ salt }) => salt).filter((salt) => salt !== this.salt));
+  }
+
+  noteObjects(salt: string, objects: readonly OtherObject[]): void {
+    this.#objects.set(salt, groupBy(objects, nameOfObject));
+  }
+
+  /** The digest of a possible secret depends on the salt. `object` was listed with the salt of new seals. */
+  contentsOf(object: OtherObject, salt: string): readonly Content[] {
+    const namesakes = isPublicObject(object) ? undefined : this.#objects.get(salt)?.get(nameOfObject(object));
+    return (namesakes ?? [object]).flatMap((each) => contentsOfObject(each, salt));
   }
 
   /**
@@ -83,23 +111,25 @@ export class Decisions {
     const { object, earlier, isEarlierAboutOther = false } = subject;
     const rows = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
     if (rows.length === 0) return undefined;
-    const contents = subject.contents();
-    const isBoundElsewhere = this.#leave === null && rows.some((row) => this.#bound.has(rowName(row)));
+    const contents = subject.contents(this.salt);
+    const contentsWith = (salt: string) => (salt === this.salt ? contents : subject.contents(salt));
+    const isBound = (name: string): boolean => this.#files.some((file) => file.rows.has(name));
+    const isBoundElsewhere = this.#leave === null && rows.map(rowName).some(isBound);
     let decision: Decision | undefined;
     for (const row of rows) {
       // A row that gains or loses its type is no new decision. Versions up to 0.5.0 have bound every row without one.
       const spellings = [row.type, undefined, ...typesOf(object)].map((type) => rowName({ ...row, type }));
-      const name = spellings.find((each) => this.#bound.has(each)) ?? rowName(row);
       const isEarlier = row.by === earlier?.by && row.reason === earlier.reason;
-      if (this.#bound.has(name) || isBoundElsewhere) {
-        if (!(await this.#covers(name, contents))) continue;
-      } else if (isEarlier && isEarlierAboutOther) {
+      if (spellings.some(isBound)) {
+        if (!(await this.#covers(spellings, contentsWith))) continue;
+      } else if (isBoundElsewhere) continue;
+      else if (isEarlier && isEarlierAboutOther) {
         // The row is bound to no content, so that the next check does not bind it to the other material.
-        this.#added.push({ row: name, object: '', method: '', tag: '' });
+        this.#added.push({ row: rowName(row), object: '', method: '', tag: '' });
         continue;
       } else
         for (const content of contents)
-          this.#added.push({ row: name, object: digestOf(content.name), ...(await content.seal()) });
+          this.#added.push({ row: rowName(row), object: digestOf(content.name), ...(await content.seal()) });
       decision ??= { by: row.by, reason: row.reason };
     }
     return decision ?? 'changed';
@@ -108,41 +138,44 @@ export class Decisions {
   /** Call this before the check is recorded, so that no recorded decision lacks its binding. */
   async save(): Promise<void> {
     if (this.#added.length === 0) return;
-    const all = [...[...this.#bindings.values()].flat(), ...this.#added];
+    const own = this.#files.find(({ path }) => path === this.#path);
+    const all = [...[...(own?.bindings.values() ?? [])].flat(), ...this.#added];
     await writeLines(this.#path, 'The decisions', { format: FORMAT, salt: this.salt, total: all.length }, all);
   }
 
-  async #covers(row: string, contents: readonly Content[]): Promise<boolean> {
-    for (const content of contents)
-      if (!(await content.fitsAny(this.#bindings.get(`${row}/${digestOf(content.name)}`) ?? []))) return false;
+  async #covers(spellings: readonly string[], contentsWith: Subject['contents']): Promise<boolean> {
+    for (const { salt, rows, bindings } of this.#files) {
+      const row = spellings.find((each) => rows.has(each));
+      for (const content of row === undefined ? [] : contentsWith(salt))
+        if (!(await content.fitsAny(bindings.get(`${row}/${digestOf(content.name)}`) ?? []))) return false;
+    }
     return true;
   }
+}
 
-  async #read(): Promise<void> {
-    let head: { readonly format?: unknown; readonly salt?: unknown; readonly total?: unknown } | undefined;
-    let count = 0;
-    for await (const value of valuesIn(this.#path, (how) => this.#damaged(how))) {
-      if (head === undefined) {
-        head = value;
-        if (Number(head.format) > FORMAT)
-          throw new KeyferryError('journal-newer', `${this.#path} was written by a newer version of keyferry`);
-        continue;
-      }
-      const binding = value as Binding;
-      const { row, object, method, tag } = binding;
-      if ([row, object, method, tag].every((field) => typeof field === 'string')) count += 1;
-      this.#bound.add(row);
-      addTo(this.#bindings, `${row}/${object}`, binding);
-    }
-    if (typeof head?.salt !== 'string' || head.total !== count) throw this.#damaged('it is not complete');
-    this.salt = head.salt;
-  }
-
-  #damaged(how: string): KeyferryError {
-    return new KeyferryError('journal-damaged', `${this.#path} is damaged: ${how}`, {
+async function readBindings(path: string): Promise<BindingFile> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
       hint: 'Make sure that the objects in the list for leave may still stay behind. Then delete this file, and check again.',
     });
+  const [rows, bindings] = [new Set<string>(), new Map<string, Binding[]>()];
+  let head: { readonly format?: unknown; readonly salt?: unknown; readonly total?: unknown } | undefined;
+  let count = 0;
+  for await (const value of valuesIn(path, damaged)) {
+    if (head === undefined) {
+      head = value;
+      if (Number(head.format) > FORMAT)
+        throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
+      continue;
+    }
+    const binding = value as Binding;
+    const { row, object, method, tag } = binding;
+    if ([row, object, method, tag].every((field) => typeof field === 'string')) count += 1;
+    rows.add(row);
+    addTo(bindings, `${row}/${object}`, binding);
   }
+  if (typeof head?.salt !== 'string' || head.total !== count) throw damaged('it is not complete');
+  return { path, salt: head.salt, rows, bindings };
 }
 
 /**

@@ -118,6 +118,7 @@ const TABLE = {
   'opens-backup': { ...FAULT, words: 'opens a backup', task: 'decision' },
   'in-use': { ...PENDING, words: 'on NEW, but an application may still use it on OLD', task: 'in-use' },
   'unknown-needs': { ...PENDING, words: 'may be needed: the migration or a record cannot be read', task: 'decision' },
+  objected: { ...PENDING, words: 'still needed, says the check of another computer', task: 'decision' },
   'only-here': { ...FAULT, words: 'only on OLD', refutes: true, task: 'move' },
   hidden: { ...FAULT, words: 'hidden from this login', advice: 'none', task: 'decision' },
   unreadable: { ...FAULT, words: 'could not be read', task: 'decision' },

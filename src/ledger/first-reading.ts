@@ -6,8 +6,8 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { pathExists } from '../storage/write-file.ts';
 import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
+import { sharedFolder, versionsOf } from './shared-folder.ts';
 
 const FORMAT = 1;
 
@@ -25,7 +25,7 @@ const pathOf = (home: string, { serial, statement }: Reading): string =>
 /** Does nothing if the statement has been read before. A statement with another text is a new one. */
 export async function recordFirstReading(home: string, reading: Reading, keys: readonly Key[]): Promise<void> {
   const path = pathOf(home, reading);
-  if (await pathExists(path)) return;
+  if ((await versionsOf(home, path)).length > 0) return;
   function* lines(): Iterable<object> {
     for (const { locator, kcv } of keys) yield { name: locatorName(locator), kcv };
   }
@@ -35,7 +35,8 @@ export async function recordFirstReading(home: string, reading: Reading, keys: r
 /** Maps each statement to the time of its first reading, in milliseconds since the epoch. */
 export async function firstReadings(home: string): Promise<ReadonlyMap<string, number>> {
   const times = new Map<string, number>();
-  for (const path of await recordPaths(home, ['statement'])) {
+  const paths = await Promise.all([home, sharedFolder(home)].map((folder) => recordPaths(folder, ['statement'])));
+  for (const path of paths.flat()) {
     try {
       for await (const head of valuesIn(path)) {
         const { statement, at } = head as Partial<Reading & { readonly at: number }>;
@@ -50,14 +51,18 @@ export async function firstReadings(home: string): Promise<ReadonlyMap<string, n
   return times;
 }
 
-/** Returns those of the keys that the device did not have at the first reading. */
+/** Returns those of the keys that the device did not have at the first reading, on whichever computer. */
 export async function keysSince(
   home: string,
   reading: Reading,
   keys: readonly KeyRecord[],
 ): Promise<readonly KeyRecord[]> {
-  const path = pathOf(home, reading);
-  if (!(await pathExists(path))) return [];
+  const paths = await versionsOf(home, pathOf(home, reading));
+  const missing = await Promise.all(paths.map((path) => keysMissingIn(path, keys)));
+  return [...new Set(missing.flat())];
+}
+
+async function keysMissingIn(path: string, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
   const damaged = (how: string): KeyferryError =>
     new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
       hint: 'Make sure that the statement elsewhere is true for all keys, and write it again in other words.',

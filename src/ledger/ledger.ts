@@ -29,6 +29,7 @@ import {
 } from './entry.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
+import type { OtherComputers } from './other-computers.ts';
 import { NO_PROJECT, type Project } from './project.ts';
 import type { Grounds } from './records.ts';
 import { isSigner, isTrustedDirectly } from './trust-rule.ts';
@@ -87,6 +88,8 @@ export class Ledger {
   /** True if a service has got the material of any key. */
   hasServices = false;
   readonly project: Project;
+  /** Set if the state directory shares a database with other computers. */
+  others: OtherComputers | undefined;
   /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
   firstReadings: ReadonlyMap<string, number> = new Map();
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();

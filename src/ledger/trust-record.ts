@@ -2,14 +2,17 @@
  * Remembers the old key and the successor for which each statement about trust has first counted. Its author has given
  * that successor to the verifiers, and says nothing about another one. A statement with another text is a new one.
  *
- * The record is one file to which lines are only added, so each key costs one short write.
+ * The record is one file to which lines are only added, so each key costs one short write. The records of the other
+ * computers of a database count too, so no computer can bind a statement to other keys than an earlier one has.
  */
 import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
+import { addTo } from '../lists-by-key.ts';
 import { withLock } from '../storage/lock.ts';
 import { fileError, pathExists } from '../storage/write-file.ts';
 import { createLedgerFolder, ledgerPath, valuesIn, writeLines } from './records.ts';
+import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = 1;
 const WHAT = 'The record of the statements about trust';
@@ -45,10 +48,26 @@ function subjectsOf({ text, name, old }: Line): readonly string[] {
   return subjects;
 }
 
+async function* linesIn(path: string): AsyncIterable<Line> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'Make sure that each statement about trust is true for the present successor, and then delete this file.',
+    });
+  let hasHead = false;
+  for await (const value of valuesIn(path, damaged)) {
+    if ('format' in value) hasHead = true;
+    else if ('old' in value && 'successor' in value) yield value as Line;
+    else throw damaged('a line names no keys');
+  }
+  if (!hasHead) throw damaged('it has no head');
+}
+
 export class TrustRecord {
   readonly #path: string;
   /** Maps each subject to the keys of its first line, and to the write of that line. */
   readonly #first = new Map<string, TrustedKeys & { readonly written?: Promise<void> | undefined }>();
+  /** Maps each subject to its lines on other computers. */
+  readonly #elsewhere = new Map<string, TrustedKeys[]>();
 
   private constructor(home: string) {
     this.#path = ledgerPath(home, 'statement', 'trust');
@@ -63,6 +82,9 @@ export class TrustRecord {
       purpose: 'the record of trust',
     };
     await withLock(lock, () => record.#read());
+    for (const path of await versionsOf(home, record.#path))
+      for await (const line of path === record.#path ? [] : linesIn(path))
+        for (const subject of subjectsOf(line)) addTo(record.#elsewhere, subject, line);
     return record;
   }
 
@@ -71,7 +93,8 @@ export class TrustRecord {
     const line = { text, name, old, successor };
     const subjects = subjectsOf(line);
     const earlier = subjects.flatMap((subject) => this.#first.get(subject) ?? []);
-    if (!earlier.every((first) => isSame(first.old, old) && isSame(first.successor, successor))) return false;
+    const all = [...earlier, ...subjects.flatMap((subject) => this.#elsewhere.get(subject) ?? [])];
+    if (!all.every((first) => isSame(first.old, old) && isSame(first.successor, successor))) return false;
     if (earlier.length < subjects.length) this.#add(line, this.#append(line));
     await Promise.all(subjects.map((subject) => this.#first.get(subject)?.written));
     return true;
@@ -91,17 +114,7 @@ export class TrustRecord {
   async #read(): Promise<void> {
     const path = this.#path;
     if (!(await pathExists(path))) return await writeLines(path, WHAT, { format: FORMAT }, []);
-    const damaged = (how: string): KeyferryError =>
-      new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-        hint: 'Make sure that each statement about trust is true for the present successor, and then delete this file.',
-      });
-    let hasHead = false;
-    for await (const value of valuesIn(path, damaged)) {
-      if ('format' in value) hasHead = true;
-      else if ('old' in value && 'successor' in value) this.#add(value as Line);
-      else throw damaged('a line names no keys');
-    }
-    if (!hasHead) throw damaged('it has no head');
+    for await (const line of linesIn(path)) this.#add(line);
     // A crash or a full disk can cut off the last line. Its statement has not counted then.
     const bytes = await readFile(path);
     const end = bytes.lastIndexOf('\n') + 1;

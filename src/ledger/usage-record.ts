@@ -9,9 +9,9 @@ import { dirname } from 'node:path';
 import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withLock } from '../storage/lock.ts';
-import { pathExists } from '../storage/write-file.ts';
 import type { LoggedStatement } from './entry.ts';
 import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
+import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = 1;
 const WHAT = 'The record of the audit log';
@@ -48,7 +48,7 @@ export async function recordUsage(home: string, device: LogsUse, reported?: Reco
   await createLedgerFolder(dirname(path), WHAT);
   const lock = { path: path.replace(/\.jsonl$/, '.lock'), waitMs: LOCK_WAIT_MS, purpose: 'the record of an audit log' };
   return await withLock(lock, async () => {
-    const earlier = (await pathExists(path)) ? await readUsage(path) : undefined;
+    const earlier = merged(await Promise.all((await versionsOf(home, path)).map(readUsage)));
     const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);
     const position = Math.max(Date.now(), (earlier?.position ?? 0) + 1);
     const known = (earlier?.uses ?? []).map((use) =>
@@ -67,6 +67,23 @@ export async function recordUsage(home: string, device: LogsUse, reported?: Reco
     await writeLines(path, WHAT, { format: FORMAT, ...record }, []);
     return record;
   });
+}
+
+const byPosition = (one: Positioned, other: Positioned): number => one.position - other.position;
+
+/** Continues the record that has begun first, from its newest reading, with all that any computer has seen. */
+function merged(records: readonly UsageRecord[]): UsageRecord | undefined {
+  const start = Math.min(...records.map((record) => record.start));
+  const continued = records.filter((record) => record.start === start).sort(byPosition);
+  const newest = continued.at(-1);
+  if (newest === undefined) return records[0];
+  const gaps = continued.flatMap(({ gap }) => gap ?? []).sort(byPosition);
+  const limits = records.flatMap(({ limit }) => limit ?? []).sort(byPosition);
+  // The last use of each key counts. Of two equal uses, that must be the one which the gate has reported.
+  const reported = ({ outdated }: RecordedUse): number => outdated?.length ?? -1;
+  const uses = records.flatMap((record) => record.uses).sort((a, b) => byPosition(a, b) || reported(a) - reported(b));
+  const position = Math.max(...records.map((record) => record.position));
+  return { ...newest, position, gap: gaps.at(-1) ?? null, limit: limits.at(-1) ?? null, uses };
 }
 
 async function readUsage(path: string): Promise<UsageRecord> {

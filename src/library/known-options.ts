@@ -21,7 +21,7 @@ const OPTIONS: Readonly<Record<Method, readonly string[]>> = {
   cancel: PLAYBOOK,
   rollback: [...PLAYBOOK, 'confirm'],
   verify: CALL,
-  check: [...CALL, 'leave', 'inputs', 'explain'],
+  check: [...CALL, 'leave', 'inputs', 'explain', 'withoutComputer'],
   survey: CALL,
   approvalRequest: ['days'],
   evidence: ['out', 'key', 'run', 'signal'],

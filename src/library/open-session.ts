@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { fetchSharedRuns } from '../journal/run-store.ts';
 import { checkOldDevice } from '../migration/check/check-old-device.ts';
 import { checkJson } from '../migration/check/check-report.ts';
 import { type MigrationCallbacks, migrate } from '../migration/migrate.ts';
@@ -18,9 +17,11 @@ import { jsonReport, statusJson, summaryJson } from '../report/json.ts';
 import { planJson } from '../report/plan-json.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { findRun } from '../session/project/find-run.ts';
+import { otherHomeOf, secondHomeNotice } from '../session/project/named-migration.ts';
 import { readPlaybook } from '../session/project/named-playbook.ts';
 import { readDevices } from '../session/project/read-devices.ts';
 import { readRun, recordOf } from '../session/project/read-run.ts';
+import { withDatabase } from '../session/project/shared-database.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
 import { cancelRun } from '../session/runs/cancel-run.ts';
 import { aroundRun, comparedJson, withComparison } from '../session/runs/compare-run.ts';
@@ -69,8 +70,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
   ): Promise<Result> =>
     withCaller(settings, given, async (each) => {
       const options = { ...places, ...sessionOptions(given) };
-      if (journal !== undefined) await fetchSharedRuns(home, journal);
-      return await work(each, options);
+      return await withDatabase(each.caller, options, () => work(each, options));
     });
   const goOn = (mode: 'resume' | 'retry', name: string, given: ContinueOptions): Promise<RunOutcome> =>
     call(given, async ({ caller, follow }, options) => {
@@ -86,6 +86,9 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     work: (caller: Caller, options: CommonOptions, callbacks: MigrationCallbacks) => Promise<MigrationResult>,
   ): Promise<MigrationOutcome> =>
     call(given, async (each, common) => {
+      // All methods of a session share its state directory, so it cannot follow the file.
+      const other = settings.home === undefined ? await otherHomeOf(file, places) : undefined;
+      if (other !== undefined) await each.caller.notice(secondHomeNotice(home, other, 'the setting home'));
       const options = {
         ...common,
         migration: file,
@@ -135,7 +138,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
           keyList: await keyListOf(given),
         } as const;
         const bound = await bindPlaybook(caller, await readPlaybook(playbook, options), bind);
-        const plan = await planFor(caller, bound, { fingerprint: true, input: options.input }).finally(bound.close);
+        const plan = await planFor(caller, bound, { ...options, fingerprint: true }).finally(bound.close);
         if (given.out !== undefined) await writePlanFile(given.out, plan, { force: false });
         return asJson(planJson(plan));
       }),
@@ -185,10 +188,10 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       }),
     check: (old, others, given = {}) =>
       call(given, async ({ caller }, options) => {
-        const { leave, explain } = given;
+        const { leave, explain, withoutComputer } = given;
         if (explain !== undefined && typeof explain !== 'string')
           throw new KeyferryError('usage', 'explain must be the label or id of an object; nothing was done.');
-        const checked = await checkOldDevice(caller, { old, others }, { ...options, leave, explain });
+        const checked = await checkOldDevice(caller, { old, others }, { ...options, leave, explain, withoutComputer });
         const { report, unusedRows, explained } = checked;
         return asJson({
           ...checkJson(report),

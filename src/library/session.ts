@@ -209,11 +209,19 @@ export interface Session {
   /** Takes the whole id of a run that has ended. Resolves with null if nothing is left to roll back. */
   rollback(run: string, options?: RollbackOptions): Promise<RunOutcome | null>;
   verify(run: string, options?: CallOptions): Promise<VerifyDocument>;
-  /** `leave` is the path of a list of objects that may stay behind. `explain` is the label or id of an object. */
+  /**
+   * `leave` is the path of a list of objects that may stay behind. `explain` is the label or id of an object.
+   * `withoutComputer` sets aside the objections of a computer that is gone.
+   */
   check(
     old: string,
     others: readonly string[],
-    options?: CallOptions & Pick<PlaybookOptions, 'inputs'> & { readonly leave?: string; readonly explain?: string },
+    options?: CallOptions &
+      Pick<PlaybookOptions, 'inputs'> & {
+        readonly leave?: string;
+        readonly explain?: string;
+        readonly withoutComputer?: string;
+      },
   ): Promise<CheckDocument>;
   survey(device: string, to?: readonly string[], options?: CallOptions): Promise<SurveyDocument>;
   /** `subject` is the plan file of a migration, or a run. `days` is for a new request to sign a plan. Default: 7. */

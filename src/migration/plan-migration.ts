@@ -38,7 +38,7 @@ export async function planMigration(
   const file = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, saved ?? file);
-  const stages = (await saved?.stages(work)) ?? [
+  const stages = (await saved?.stages(work, found.unplanned)) ?? [
     ...found.stages,
     ...(await otherStages(work, found)),
     ...(await fileStages(work, found)),

@@ -20,9 +20,11 @@ import {
   namedKey,
 } from '../plan-model/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../plan-model/migration-plan.ts';
-import { itemName, type Plan, releaseItems } from '../plan-model/model.ts';
+import { itemName, type Plan, type PlanItem, releaseItems } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
+import { onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { inputsOf, type Migration, readMigration } from '../playbook/migration-file.ts';
+import { requireOwnFolder } from '../session/project/former-folder.ts';
 import { pinnedPlaybook } from '../session/runs/bound-playbook.ts';
 import { expectDigest } from '../session/runs/ready-run.ts';
 import { signaturesTask } from '../standing/command-tasks.ts';
@@ -39,6 +41,9 @@ import type { SurveyedKey } from './survey/survey.ts';
 const MAX_CHANGES = 10;
 /** Stands for the step, if no step of the run waits for the signatures of the migration alone. */
 const WHOLE_PLAN = 'migration-plan';
+
+/** Has the `locatorName` of each key. */
+type KeyNames = Pick<ReadonlySet<string>, 'has'>;
 
 export class SavedPlan {
   /** Its items are released during the survey and the check, which need the memory. */
@@ -174,7 +179,7 @@ export class SavedPlan {
   }
 
   /** Reads the file again, and returns its stages. Leaves out sharing, and a move whose keys have all arrived. */
-  async stages(work: Work): Promise<readonly Stage[]> {
+  async stages(work: Work, needingStage: KeyNames): Promise<readonly Stage[]> {
     const again = await readMigrationPlan(this.#path);
     expectDigest(again.head, { expectDigest: this.head.digest });
     this.#plan = again;
@@ -183,7 +188,7 @@ export class SavedPlan {
     for (const saved of this.#plan.stages) {
       const hasMoved = saved.name === 'move' && ![...keysOf(saved).keys()].some((name) => this.#open.has(name));
       if (hasMoved) releaseItems(saved.plan);
-      else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved));
+      else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved, needingStage));
     }
     this.#open.clear();
     return stages;
@@ -202,17 +207,29 @@ export class SavedPlan {
     return stages;
   }
 
-  async #stage({ options }: Work, saved: SavedStage): Promise<Stage> {
+  /** Leaves out the keys that have got their copy or successor since the plan was made. */
+  #dueItems(saved: SavedStage, needingStage: KeyNames | undefined): readonly PlanItem[] {
+    const isSurveyed = ['move', 'replace', 'replace-pairs'].includes(saved.name) && !onlyWritesRequests(saved);
+    return promisedItems(saved).filter(
+      ({ source }) => !isSurveyed || source.kind !== 'key' || needingStage?.has(locatorName(source.record.locator)),
+    );
+  }
+
+  async #stage({ options, migration }: Work, saved: SavedStage, needingStage?: KeyNames): Promise<Stage> {
     const { plan, waiting, oldKeys, keysOfFiles, approvedStep = WHOLE_PLAN, ...fields } = saved;
     const { head, stages } = this.#plan;
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
+    const due = this.#dueItems(saved, needingStage);
+    requireOwnFolder({ head: plan.head, items: due }, playbook, { options, migration });
     const strict = pinOf(saved, playbook.each);
     const pin = oldKeys === undefined ? strict : { ...strict, objection: () => null };
     this.#pins.push(pin);
     const place = { digest: head.digest, stage: stages.indexOf(saved) };
     return {
       ...fields,
+      // A stage without work must not create its folder in the former place of the project.
+      ...(due.length === 0 && fields.input?.folder && { input: { ...fields.input, folder: migration.requests } }),
       approvedStep,
       playbook,
       // A wave takes only the files of its keys.

@@ -268,6 +268,11 @@ export interface PlanHead {
   readonly gatedBy?: readonly string[];
   /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */
   readonly stateDirectory?: string;
+  /**
+   * The absolute paths of the project and of its state directory when the plan was made. The digest does not cover
+   * them. Absent in plans of releases up to 0.5.0.
+   */
+  readonly project?: { readonly folder: string; readonly home: string };
   /** The reason that the operator gave with `--override`. */
   readonly override?: string;
   /** How many keys the run destroys that keyferry has not seen on another device. Absent if there are none. */

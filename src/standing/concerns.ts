@@ -23,6 +23,7 @@ import type { Standing } from './standing.ts';
 import { checkOf, devicesOf, type Group, groupsOf, inputOf, PARCEL, routeOf, surveyOf } from './suggested-commands.ts';
 import { needInWords, wordsOf } from './task-words.ts';
 import { newTask, type TaskKind } from './tasks.ts';
+import { doubtsAboutOthers } from './verdicts.ts';
 
 export function concernsOf(runs: KnownRuns, places: Places, standing: Standing | undefined): readonly Concern[] {
   const { ledger } = runs;
@@ -32,7 +33,7 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
   const failedFiles = [...ledger.files.states].filter(({ state }) => state === 'failed');
   const withoutCopy = at('retired').filter(({ arrival }) => arrival === null);
   return [
-    ...runs.unreadable.map((text) => notice(text)),
+    ...[...runs.unreadable, ...doubtsAboutOthers(runs.ledger)].map((text) => notice(text)),
     ...unknownNeeds(places, ledger),
     ...runs.records.filter(({ isOver }) => !isOver).map((record) => unfinishedRun(record, standing?.migration.name)),
     ...failures(runs, failed.map(failedKey), 'key'),

@@ -33,18 +33,23 @@ export function foundSentence({ at, open, total }: CheckSummary, device: string)
 export const editedSentence = (device: string): string =>
   `The check of ${device} is outdated, because the migration or one of its lists has changed since.`;
 
+/** Returns a sentence if another computer may have a newer check. */
+export const doubtsAboutOthers = ({ others }: Ledger): readonly string[] =>
+  others?.problem === undefined ? [] : [`${others.problem.message} ${others.problem.hint}`];
+
 export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
   records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
 
 export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): readonly DeviceVerdict[] {
   const verdicts: DeviceVerdict[] = [];
+  const doubts = [...unreadable, ...doubtsAboutOthers(ledger)];
   for (const { device, isLeaving } of ledger.oldDevices)
     if (isLeaving && !ledger.checks.has(device.serial))
       verdicts.push({ device: device.name, state: 'unchecked', check: null, laterRuns: [] });
   for (const check of ledger.checks.values()) {
     const laterRuns = runsAfter(check, records);
     const isEdited = isEditedSince(check, ledger);
-    const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, unreadable);
+    const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, doubts);
     const destructions = destructionsOn(check.device.serial, ledger, records);
     verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited, destructions });
   }

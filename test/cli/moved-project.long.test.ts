@@ -172,7 +172,7 @@ describe('a copy', () => {
     await original.keyferry('plan', 'reencrypt-data', '-i', `manifest=${MANIFEST}`, '--out', 'friday.plan');
     await inCopy(original, async (copy) => {
       expect(await copy.json(2, 'run', 'friday.plan', '--allow-plaintext', '--yes')).toMatchObject({
-        error: { message: expect.stringContaining('this project has copies of them') },
+        error: { message: expect.stringContaining(`The plan was made in ${original.dir} and would write`) },
       });
     });
     await original.json(0, 'run', 'friday.plan', '--allow-plaintext', '--yes');

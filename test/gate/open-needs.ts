@@ -20,6 +20,7 @@ import {
   UNUSED,
   WITHOUT_SWITCH_OFF,
 } from '../support/yubihsm/working-keys.ts';
+import { objectedElsewhere } from './objected-elsewhere.ts';
 import type { Subject } from './open-gate.ts';
 
 export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses' | 'unused'>> {
@@ -225,6 +226,14 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     spoil: (fixture) => deleteFromHsm(stateOf(fixture, 'source'), OLD_KEY),
     says: /nobody could read the old file/,
     blocks: ['file-rollback'],
+  },
+  {
+    need: 'objections',
+    name: 'the check of another computer has found a file',
+    prepare: objectedElsewhere,
+    arrival: 'successor',
+    says: /objects \(.*a\.bin/,
+    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
   },
   {
     need: 'untried-files',

@@ -19,6 +19,7 @@ export interface CheckOptions {
   readonly leave?: string;
   readonly writeLeave?: string;
   readonly explain?: string;
+  readonly withoutComputer?: string;
   readonly items: boolean;
   readonly verbose?: boolean;
   /** The file that names the devices if the command line does not. */

@@ -22,7 +22,7 @@ import { type Answers, statementBehind, type Verdict } from '../../gate/verdict.
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
-import { contentOfKey, contentsOfObject } from '../../ledger/content-seals.ts';
+import { contentOfKey } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
 import { viewOf } from '../../ledger/entry.ts';
@@ -95,8 +95,9 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   );
   for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
     if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
-  const listOf = ({ device }: BoundDevice): Promise<readonly OtherObject[] | undefined> =>
-    withRetry(clock, async () => await device.otherObjects?.(saltBytes(decisions.salt)));
+  const listOf = ({ device }: BoundDevice, listSalt = decisions.salt): Promise<readonly OtherObject[] | undefined> =>
+    withRetry(clock, async () => await device.otherObjects?.(saltBytes(listSalt)));
+  for (const other of decisions.otherSalts) decisions.noteObjects(other, (await listOf(old, other)) ?? []);
   const listed = await listOf(old);
   const all = listed ?? [];
   const certificates = new ObjectsOfKeys(all);
@@ -345,7 +346,7 @@ class Check {
       entry?.isOther(record) === true ||
       Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
     const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
-    const contents = () => [contentOfKey(key, this.#decisions.salt)];
+    const contents = (salt: string) => [contentOfKey(key, salt)];
     const decided = await this.#decided(this.#withBlock(result, record), {
       object: namedKey(record),
       earlier,
@@ -389,8 +390,8 @@ class Check {
       (record && ledger.find(record)?.decision);
     // With its salt, the digest of a data object would let people guess a short secret.
     const other = isPublicObject(object) ? object : { ...object, digest: null };
-    const { salt } = this.#decisions;
-    const contents = () => (asKey === undefined ? contentsOfObject(listed, salt) : [contentOfKey(asKey, salt)]);
+    const contents = (salt: string) =>
+      asKey === undefined ? this.#decisions.contentsOf(listed, salt) : [contentOfKey(asKey, salt)];
     return this.keepIfNamed(listed, { other, result: await this.#decided(result, { object, earlier, contents }) });
   }
 

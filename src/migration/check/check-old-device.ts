@@ -56,6 +56,8 @@ type CheckOptions = SessionOptions & {
   readonly blocked?: ReadonlyMap<string, string>;
   readonly leave?: string | undefined;
   readonly explain?: string | undefined;
+  /** The name of a computer that is gone. Its objections end with this check. */
+  readonly withoutComputer?: string | undefined;
 };
 
 /** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
@@ -71,6 +73,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   requireConsents(options.input);
   requireKnownHash(options.input);
   const ledger = await ledgerIn(options.home, options);
+  if (options.withoutComputer !== undefined && ledger.others === undefined)
+    throw new KeyferryError('usage', 'Without --journal, keyferry knows no other computer; nothing was done.');
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
   const list = options.leave ?? migration?.choices?.leave;
   const leave = list === undefined ? null : readLeaveList(list);
@@ -82,6 +86,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
     if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
     requireOtherDevices(old, others);
+    ledger.others?.beginCheck(ledger, old.description.serial, options.withoutComputer);
     const fileStates = ledger.files.adapter?.newOwner('once');
     const request = { old: [old], ledger, known: file.devices, open, fileStates };
     const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
@@ -91,7 +96,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
     const display = await caller.showReading('keys');
     const openFolders = folderOpener({ caller, known: file.devices, open });
-    const checked = await checkDevice({
+    const own = await checkDevice({
       openFolders,
       old,
       others,
@@ -107,8 +112,10 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       blocked: options.blocked,
       onProgress: display.show,
     }).finally(display.stop);
+    const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
     // This check would replace the record that it does not understand, or a check that has understood it.
     if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
+    await ledger.others?.publish();
     const results = checked.objects.map(({ result }) => result);
     const consent = { allowed, migration: migration?.file };
     const switchedOff = switchedOffUses(checked, ledger, allowed);

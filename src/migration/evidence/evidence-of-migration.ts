@@ -1,14 +1,21 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groundsInWords } from '../../gate/grounds.ts';
-import { readRecord, recordPaths } from '../../ledger/records.ts';
 import { type AllRuns, allRunsCsv } from '../../report/all-runs.ts';
 import { allRunsPage } from '../../report/all-runs-page.ts';
 import { overrideSentences } from '../../report/audit-summary.ts';
 import { overviewJson } from '../../report/overview-parts.ts';
+import { storedRecords } from '../../session/project/read-ledger.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import { overviewOf } from '../../standing/overview.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
-import { deviceVerdicts, editedSentence, foundSentence, isEditedSince, runsAfter } from '../../standing/verdicts.ts';
+import {
+  deviceVerdicts,
+  doubtsAboutOthers,
+  editedSentence,
+  foundSentence,
+  isEditedSince,
+  runsAfter,
+} from '../../standing/verdicts.ts';
 import { inBlocks, type NewFile } from '../../storage/write-file.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';
 import { runningBuild } from './build.ts';
@@ -25,7 +32,7 @@ export interface MigrationState {
 
 export function stateOf(known: KnownRuns): MigrationState {
   const checks: string[] = [];
-  const warnings: string[] = [];
+  const warnings = [...doubtsAboutOthers(known.ledger)];
   const verdicts = deviceVerdicts(known);
   if (verdicts.length === 0) warnings.push('No check is recorded, so nothing here shows that a device can go.');
   for (const { device: name, check, laterRuns: later, isEdited } of verdicts) {
@@ -106,9 +113,12 @@ function* jsonLines({ items = [], ...rest }: WithItems): Iterable<string> {
 /** The stored record of a check has a salt and fingerprints, so the folder gets only its report. */
 async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncIterable<NewFile> {
   let number = 0;
-  for (const path of await recordPaths(home)) {
-    const { head, lines } = await readRecord(path);
-    if (head.kind !== 'check') continue;
+  const stored = await storedRecords(home, ledger, (error) => {
+    throw error;
+  });
+  // If several computers have checked a device, the last record counts.
+  const checks = stored.filter(({ head }) => head.kind === 'check');
+  for (const { head, lines } of new Map(checks.map((record) => [record.head.device.serial, record])).values()) {
     const check = ledger.checks.get(head.device.serial);
     // A check with swapped names is no part of the migration.
     if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving === false) continue;

@@ -4,13 +4,14 @@ import type { KeyDevice } from '../../device/adapter.ts';
 import { methodsOf } from '../../device/kit/device-methods.ts';
 import { operatorError } from '../../errors/or-error.ts';
 import { ledgerPath } from '../../ledger/records.ts';
+import { versionsOf } from '../../ledger/shared-folder.ts';
 import { recordUsage } from '../../ledger/usage-record.ts';
-import { pathExists } from '../../storage/write-file.ts';
 
 /** Reads the log now and when the device is closed, if step 2 has begun a record for this device. */
 export async function withUsageRecord(home: string, device: KeyDevice & LogsUse): Promise<KeyDevice> {
   const readIfRecorded = async (): Promise<void> => {
-    if (await pathExists(ledgerPath(home, 'usage', await device.serialOfLog()))) await recordUsage(home, device);
+    const records = await versionsOf(home, ledgerPath(home, 'usage', await device.serialOfLog()));
+    if (records.length > 0) await recordUsage(home, device);
   };
   try {
     await readIfRecorded();

@@ -6,7 +6,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Journal } from '../../journal/journal.ts';
 import { isInside, movedManifest, placeToday, projectOf } from '../../ledger/moved-manifest.ts';
 import { templateValue } from '../../plan/steps/preview-arguments.ts';
-import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
+import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { FileNames, listedPath } from '../../storage/file-names.ts';
 import type { Caller } from '../caller.ts';
@@ -52,12 +52,6 @@ function movedPlace(plan: PlanHead, home: string, path: string): string | undefi
   return today === undefined || today === path || isLeftBehind || !existsSync(today) ? undefined : today;
 }
 
-/** A plan file runs only with the paths that people have reviewed. Rejects with `usage` in a copy of its project. */
-export async function requirePlannedFiles(home: string, { head, items }: Plan, playbook: Playbook): Promise<void> {
-  const plan = { inputs: head.inputs };
-  await movedRows(home, { name: 'the plan', plan, manifest: manifestOf(head, playbook), items });
-}
-
 const manifestOf = ({ inputs }: PlanHead, { over }: Playbook): string | undefined =>
   over?.kind === 'files' && over.isManifest ? String(templateValue(over.files, { inputs, steps: {} })) : undefined;
 
@@ -66,11 +60,11 @@ async function* itemsIn(journal: Journal): AsyncIterable<PlanItem> {
 }
 
 interface PlannedRows {
-  /** Names the run or the plan in messages. */
+  /** Names the run in messages. */
   readonly name: string;
   readonly plan: Pick<PlanHead, 'inputs' | 'stateDirectory' | 'migration'>;
   readonly manifest: string | undefined;
-  readonly items: AsyncIterable<PlanItem> | Iterable<PlanItem>;
+  readonly items: AsyncIterable<PlanItem>;
 }
 
 /** Maps the manifest and the files of all its rows, also of those that it has lost since. */
@@ -105,7 +99,7 @@ async function movedRows(home: string, { name, plan, manifest, items }: PlannedR
     'usage',
     `The files of ${name} are those of ${manifest}, but this project has copies of them in ${place}; nothing was done.`,
     {
-      hint: 'Rename the manifest that you do not mean, and repeat the command. For the copies, a plan file must be made again.',
+      hint: 'Rename the manifest that you do not mean, and repeat the command.',
     },
   );
 }

@@ -1,6 +1,6 @@
 /** Finds the folder of the migration for a command that is typed in that folder, or below it. */
 import { existsSync, readdirSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { orError } from '../../errors/or-error.ts';
 import { type Migration, readMigration } from '../../playbook/migration-file.ts';
@@ -37,6 +37,12 @@ function hasRecords(home: string): boolean {
   } catch {
     return true;
   }
+}
+
+/** Without a migration, the project is the folder with the devices and the runs, or else the working folder. */
+export function placeOfProject({ migrationFile, folder, devices, home }: SessionOptions) {
+  const own = migrationFile === undefined ? folder : dirname(migrationFile);
+  return { folder: resolve(own ?? (dirname(devices) === dirname(home) ? dirname(home) : '.')), home: resolve(home) };
 }
 
 /** For commands that also work without a migration. Returns undefined if the folder has none that can be read. */

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sharedFile } from '../../journal/shared-file.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
+import { isShared } from '../../ledger/shared-folder.ts';
 import { openHome } from '../../storage/home.ts';
 
 /** With more keys, each phase needs the memory of the ledger for itself. */
@@ -37,6 +38,7 @@ export class KeptHistory {
 
 /** Returns null if the files could hide a change. */
 async function versionOf(path: string): Promise<string | null> {
+  if (isShared(path)) return null;
   const home = await openHome(path);
   const marks: string[] = [];
   for (const run of await home.listRuns()) {

@@ -7,6 +7,7 @@ import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
+import { sharedFolder } from '../../ledger/shared-folder.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import { loadFileJob } from './file-job.ts';
@@ -14,6 +15,7 @@ import { runsIn } from './find-run.ts';
 import { openProject } from './open-project.ts';
 import type { GivenMigration } from './read-migration.ts';
 import { withRecord } from './read-run.ts';
+import { otherComputersOf } from './shared-database.ts';
 
 /** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
 export async function forEachRun(
@@ -38,6 +40,7 @@ export async function knownRuns(
 ): Promise<KnownRuns> {
   given.history?.release();
   const ledger = new Ledger(await openProject(home, given));
+  ledger.others = await otherComputersOf(home);
   ledger.firstReadings = await firstReadings(home);
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
@@ -56,14 +59,24 @@ export async function knownRuns(
     unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
     if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
   };
-  for (const error of await unknownFiles(home)) noteUnreadable(error);
-  const stored: StoredRecord[] = [];
-  for (const path of await recordPaths(home))
-    stored.push(...[(await readRecord(path).catch(noteUnreadable)) ?? []].flat());
-  for (const record of stored.sort((a, b) => a.head.at - b.head.at))
+  for (const folder of [home, sharedFolder(home)])
+    for (const error of await unknownFiles(folder)) noteUnreadable(error);
+  for (const record of await storedRecords(home, ledger, noteUnreadable))
     await addRecord(ledger, record).catch(noteUnreadable);
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable, wavesOfRuns };
+}
+
+/** Returns the records in the order in which they count. `onError` gets the error of each one that cannot be read. */
+export async function storedRecords(
+  home: string,
+  { others }: Ledger,
+  onError: (error: unknown) => undefined,
+): Promise<readonly StoredRecord[]> {
+  if (others !== undefined) return await others.records(onError);
+  const stored: StoredRecord[] = [];
+  for (const path of await recordPaths(home)) stored.push(...[(await readRecord(path).catch(onError)) ?? []].flat());
+  return stored.sort((a, b) => a.head.at - b.head.at);
 }
 
 async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {

@@ -22,6 +22,7 @@ import type { Caller, SessionOptions } from '../caller.ts';
 import { packageVersion } from '../package-files.ts';
 import { laterCopies } from '../project/key-history.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
+import { joinDatabaseOfRun } from '../project/shared-database.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Follow } from './start-run.ts';
 import { watchMigration } from './watch-migration.ts';
@@ -124,6 +125,7 @@ export async function takeRun<Result>(
   // Without this, other machines would wait for a sign of life after the process has ended.
   const release = caller.onInterrupt(() => owned.close());
   try {
+    await joinDatabaseOfRun(given.home, sharedFile(await (await openHome(given.home)).runDir(run))?.url);
     const whole = owned.journal.head().plan as PlanHead;
     const plan = isUndoing ? { ...whole, devices: devicesToUndo(whole) } : whole;
     // The steps that need a secret may be finished already. If they are not, the engine reports the missing secret when

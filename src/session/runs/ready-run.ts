@@ -19,6 +19,7 @@ import type { Playbook } from '../../playbook/model.ts';
 import { newRunId } from '../../storage/run-id.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { namedPlaybook, packageVersion } from '../package-files.ts';
+import { placeOfProject } from '../project/find-project.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
@@ -86,7 +87,8 @@ export async function withReadyRun<Result>(
 export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
-  options: Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'input'>,
+  options: SessionOptions &
+    Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates'>,
   fileStates?: FileStates,
 ): Promise<Plan> {
   const { pin } = options;
@@ -94,7 +96,7 @@ export async function planFor(
   const nouns = bound.playbook.over?.kind === 'files' ? 'files' : 'keys';
   const display = await caller.showReading(nouns);
   try {
-    return await makePlan({
+    const { head, items } = await makePlan({
       playbook: bound.playbook,
       inputs: bound.inputs,
       devices: bound.devices,
@@ -120,6 +122,7 @@ export async function planFor(
       version: packageVersion(),
       onProgress: display.show,
     });
+    return { head: { ...head, project: placeOfProject(options) }, items };
   } finally {
     display.stop();
   }
@@ -200,8 +203,8 @@ async function withPlanFile<Result>(
   const playbook = await pinnedPlaybook(plan.head, options);
   // Earlier releases wrote plans with placeholders.
   requireStatements(playbook, plan.head.inputs);
-  if (playbook.over?.kind === 'files')
-    await (await import('../project/find-moved-files.ts')).requirePlannedFiles(options.home, plan, playbook);
+  const { requireOwnFolder } = await import('../project/former-folder.ts');
+  requireOwnFolder({ ...plan, items: plan.items.filter(({ action }) => action === 'move') }, playbook, { options });
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     requirePlannedDevices(plan.head, bound);

@@ -67,6 +67,7 @@ export async function passGate(
     const reason = await run.gate.whyNoNewSuccessor(planned.source.record);
     return reason === null ? {} : refuse(label, reason);
   }
+  await run.gate.ledger.others?.refresh();
   const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
   const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
   if (withdrawn !== null) return { withdrawn };

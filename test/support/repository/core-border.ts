@@ -28,7 +28,10 @@ const JOBS = [
   'src/gate/files-by-record.ts',
   'src/gate/listed-data.ts',
   'src/gate/logged-use.ts',
+  'src/ledger/examined-files.ts',
   'src/ledger/moved-manifest.ts',
+  'src/ledger/other-computers.ts',
+  'src/ledger/shared-checks.ts',
   'src/ledger/trust-record.ts',
   'src/ledger/usage-record.ts',
   'src/migration/cut-over.ts',
@@ -44,6 +47,7 @@ const JOBS = [
   'src/runbook/',
   'src/session/devices/logged-device.ts',
   'src/session/devices/remote-device.ts',
+  'src/session/project/exchange-records.ts',
   'src/storage/workbook/',
 ];
 const LABORATORY = ['src/simulators/', 'src/rehearsal/', 'src/testing/'];
@@ -67,6 +71,7 @@ export const GATEWAYS: Exceptions = {
   'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
   'src/adapters/pkcs11/adapter.ts': 'the writer of runbooks comes with the jobs',
   'src/journal/run-store.ts': 'a command or a stored run names a database',
+  'src/session/project/shared-database.ts': 'a command or its state directory names a database',
   'src/journal/inbox.ts': 'a stored run names a database',
   'src/plan/plan-items.ts': 'the items of a playbook are files',
   'src/plan/selection/read-key-list.ts': 'the list of keys is a workbook',

@@ -1,0 +1,18 @@
+/** Another computer of the same database can have other lists, files or logins, so its objections hold here too. */
+import type { Finding } from '../../ledger/findings.ts';
+import { type Answer, notConcerned, open } from '../answers.ts';
+import type { KeyAtRisk } from '../at-risk.ts';
+
+/** `retire` takes a key with one of these findings through step 2, on any computer. */
+const AGAINST_DESTRUCTION: readonly Finding[] = ['in-use', 'untried-data'];
+
+export async function objections({ context: { ledger }, question, kind }: KeyAtRisk): Promise<Answer> {
+  const { others } = ledger;
+  const { locator } = question.record;
+  if (others?.problem !== undefined && ledger.isCounted(locator))
+    return open('unknown-needs', `another computer may need it (${others.problem.message} ${others.problem.hint})`);
+  const objection = others
+    ?.against(locator)
+    .find(({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding));
+  return objection === undefined ? notConcerned('no-objection') : open('objected', objection.reason);
+}

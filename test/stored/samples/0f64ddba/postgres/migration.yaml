@@ -1,0 +1,6 @@
+keyferry: 1
+migration: shared
+from: source
+to: target
+leave: leave.csv
+inputs: { elsewhere: "no other data, says Anna Berg" }
