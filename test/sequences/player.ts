@@ -76,8 +76,9 @@ export class Player {
   }
 
   /** Returns to a snapshot, which takes the place of the last fixture. */
-  restore(snapshot: Snapshot): Referee {
-    return new Referee(new Fixture(this.#snapshots.fixtureDir, snapshot.theme, this.#snapshots.restore(snapshot)));
+  restore(snapshot: Snapshot, commandLine?: CommandLine): Referee {
+    const history = this.#snapshots.restore(snapshot);
+    return new Referee(new Fixture(this.#snapshots.fixtureDir, snapshot.theme, history, commandLine));
   }
 
   /** Plays further steps at a fixture from `begin` or `restore`. */

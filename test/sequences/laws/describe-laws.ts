@@ -1,5 +1,7 @@
 /** Defines the tests of the five laws for some rows. The laws of a row share one whole migration. */
+
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { PostgresServer } from '../../support/hosts/postgres.ts';
 import { everyNth, sized } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
@@ -8,9 +10,11 @@ import { requireWholeEnd } from './end.ts';
 import { nameOf, type Row, SEED } from './features.ts';
 import { requireNothingCleared, type Tally } from './knowing-less.ts';
 import { requireOneAnswer } from './one-answer.ts';
+import { freshCopies, twoComputers, verdictsOf } from './other-places.ts';
 import { requireSameEnd } from './same-end.ts';
 import { FOLDERS, requireSecondMigration } from './second-migration.ts';
 import { setbacksAt } from './setbacks.ts';
+import { PLAIN } from './way.ts';
 import { playRow, type WholeMigration } from './whole-migration.ts';
 
 /** The last row may have fewer states than its share, so the others try more. */
@@ -20,6 +24,8 @@ const SURPLUS = 1.1;
 export function describeLaws(rows: readonly Row[], minStates: number): void {
   const player = new Player();
   afterAll(() => player.remove());
+  let server: Promise<PostgresServer> | undefined;
+  afterAll(async () => (await server)?.close());
   const tally: Tally = { states: 0, checks: 0, exemptions: new Set() };
   const statesOfRow = Math.ceil((SURPLUS * minStates) / rows.length);
 
@@ -37,6 +43,20 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
         requireNothingCleared(migration, (index + 1) * statesOfRow, tally));
 
       it('law 2: another way gives the same end', () => requireSameEnd(migration));
+
+      let plain: readonly string[] | undefined;
+      it('law 2: fresh copies of the folder give the same verdicts', async () => {
+        plain ??= await verdictsOf(migration);
+        for (const plan of sized<readonly Row['plan'][]>(['saved'], ['saved', 'none']))
+          expect(await verdictsOf(migration, freshCopies(), { ...PLAIN, plan })).toEqual(plain);
+      });
+
+      it('law 2: two computers that take turns give the same verdicts', async () => {
+        plain ??= await verdictsOf(migration);
+        server ??= PostgresServer.start();
+        const database = await (await server).createDatabase();
+        expect(await verdictsOf(migration, twoComputers(database.url()))).toEqual(plain);
+      });
 
       it.each(FOLDERS)('law 3: a second migration ends in %s', (folder) => requireSecondMigration(migration, folder));
 
