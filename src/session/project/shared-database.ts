@@ -36,6 +36,11 @@ async function publishChanges(caller: Pick<Caller, 'notice'>, home: string, befo
   if (error !== undefined) await caller.notice(`${error.message} ${error.hint}`);
 }
 
+/** For a computer that starts a run, and may not survive it. The end of the command reports a failure. */
+export async function publishRecords(home: string): Promise<void> {
+  if (isShared(home)) await (await loadExchange()).exchangeRecords(home).catch(operatorError);
+}
+
 /** A run of an earlier release can be continued in its database without `--journal`. */
 export async function joinDatabaseOfRun(home: string, address: string | undefined): Promise<void> {
   if (address !== undefined && !isShared(home)) await (await loadExchange()).rememberDatabase(home, address);

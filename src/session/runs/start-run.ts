@@ -9,6 +9,7 @@ import { exposureOf, nounOf } from '../../plan-model/work.ts';
 import { type RunHandle, type RunObserver, type RunResult, startRun } from '../../workflows/engine.ts';
 import type { SessionOptions } from '../caller.ts';
 import { packageVersion } from '../package-files.ts';
+import { publishRecords } from '../project/shared-database.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { recordRefusal } from './record-refusal.ts';
 import { takeInventory } from './take-inventory.ts';
@@ -69,6 +70,7 @@ export async function start(
   await confirm?.();
   const store = await openRunStore(options.home, {}, options.journal);
   await takeInventory(options.home, bound, plan.head);
+  await publishRecords(options.home);
   return await follow(async (observer) => {
     const journalPlan: Plan = { head: journalHead(ready, options), items: plan.items };
     const handle = await startRun({
