@@ -8,7 +8,7 @@ import type { LogsUse } from '../../../src/device/abilities.ts';
 import { openSession } from '../../../src/index.ts';
 import { TrustRecord } from '../../../src/ledger/trust-record.ts';
 import { recordUsage } from '../../../src/ledger/usage-record.ts';
-import { deleteFromHsm, storeInHsm } from '../../sequences/device-keys.ts';
+import { deleteFromHsm, storeInHsm, switchOffInHsm, switchOnInHsm } from '../../sequences/device-keys.ts';
 import { killedAt } from '../../sequences/laws/killed.ts';
 import { MAIN } from '../../support/cli/built-cli.ts';
 import {
@@ -23,6 +23,7 @@ import {
 } from '../../support/files/listed-data.ts';
 import { PostgresServer } from '../../support/hosts/postgres.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
+import { atDay } from '../../support/playbooks/playbook-fixture.ts';
 import { openSample } from '../../support/repository/stored-sample.ts';
 
 let server: PostgresServer;
@@ -165,6 +166,20 @@ test('a signed destruction keeps the key of a file that only another computer li
   // The state directory remembers its database.
   expect(await screenOf(two, 'retire', '--step', '3', '--skip-wait', '--yes')).toContain(nameOf(one));
   expect(await two.labels('source')).toEqual([OLD_KEY]);
+});
+
+test('a key that one computer has seen working waits again on the other', async () => {
+  const { one, two, source, journal } = await twoComputers(STATED);
+  await two.migrate(0, ...journal);
+  for (const step of [1, 2]) await two.retire(0, step, ...journal);
+  switchOnInHsm(source, OLD_KEY, 'encrypt');
+  await atDay(20, () => one.keyferry('check', ...journal));
+  switchOffInHsm(source, OLD_KEY, 'encrypt');
+  await atDay(70, async () => {
+    await two.json(0, 'check', ...journal);
+    const inputs = ['-i', 'prefix=', '-i', 'elsewhere=none, says Anna'];
+    expect(await screenOf(two, 'plan', 'retire-keys-3-destroy', ...inputs)).toContain('it was seen working on');
+  });
 });
 
 test('an objection stands through other checks, and ends at its origin', async () => {
