@@ -140,7 +140,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a decision covers an object whose content has changed',
-    replacements: [atStartOf('ledger/decisions.js', 'async #covers(row, contents)', 'return true;')],
+    replacements: [atStartOf('ledger/decisions.js', 'async #covers(spellings, contentsWith)', 'return true;')],
     sequence: { theme: 'lists', victim: 'aes', start: 4, steps: ['change secret', 'check'] },
     violation: /^false-clearance: payments-\w+ is only on the old device/,
   },
