@@ -257,9 +257,22 @@ export interface Finding {
    * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
    * weak-mechanism: the key could move if the operator allowed this mechanism. unproven-mechanism: a device lists the
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
-   * exist. refused-type: the target takes no key of this type.
+   * exist. refused-type: the target takes no key of this type. lacks-subject: nothing says whom a CSR is for.
+   * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
    */
-  readonly cause?: 'lost-certificates' | 'weak-mechanism' | 'unproven-mechanism' | 'missing-folder' | 'refused-type';
+  readonly cause?:
+    | 'lost-certificates'
+    | 'weak-mechanism'
+    | 'unproven-mechanism'
+    | 'missing-folder'
+    | 'refused-type'
+    | 'lacks-subject'
+    | 'lacks-usage'
+    | 'lacks-hash';
+  /** For the cause lacks-usage: the usages to choose from. */
+  readonly values?: readonly string[];
+  /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
+  readonly isRoutine?: true;
   /**
    * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
    * plan may have tried already.

@@ -1,5 +1,6 @@
 /** A need gives one of three answers. There is no default, and an error is thrown and is no answer. */
 import type { Finding } from '../ledger/findings.ts';
+import { DATA_REASONS, type KeyCause } from '../plan-model/causes.ts';
 import type { Proof } from './what-stays.ts';
 
 /** The only causes for which a need does not apply. Each text is a sentence about the object. */
@@ -39,6 +40,7 @@ export interface Open {
   readonly finding: Finding;
   /** The end of a sentence about the object. It names the way on, unless the finding has a general one. */
   readonly reason: string;
+  readonly cause?: KeyCause | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
   /** The differences of a new certificate from its request, by their names in `allow_changed`. */
@@ -60,6 +62,13 @@ export type Answer = Met | Open | NotConcerned;
 
 export const met = (proof: Proof): Met => ({ state: 'met', proof });
 
-export const open = (finding: Finding, reason: string): Open => ({ state: 'open', finding, reason });
+export const open = (finding: Finding, reason: string, cause?: KeyCause): Open => ({
+  state: 'open',
+  finding,
+  reason,
+  cause,
+});
+
+export const openData = (code: keyof typeof DATA_REASONS): Open => open('open-data', DATA_REASONS[code], { code });
 
 export const notConcerned = (cause: Cause): NotConcerned => ({ state: 'not-concerned', cause });

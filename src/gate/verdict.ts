@@ -14,6 +14,7 @@ export interface Verdict extends Pick<FoundCopy, 'finding' | 'reason' | 'copy' |
   readonly answers: Answers;
   /** The path of a listed file that needs the key. */
   readonly file?: string | undefined;
+  readonly cause?: Open['cause'];
   readonly changed?: Open['changed'];
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
@@ -38,12 +39,13 @@ export function verdictOf(atRisk: ObjectAtRisk, answers: Answers, blocking: Need
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
   const { reason, file } = refusal.changed === undefined ? (files ?? refusal) : { ...files, reason: refusal.reason };
-  return { ...common, finding: refusal.finding, reason, file, changed: refusal.changed, lost: refusal.lost ?? lost };
+  const { finding, changed, cause } = refusal;
+  return { ...common, finding, reason, file, changed, cause, lost: refusal.lost ?? lost };
 }
 
 const ifOpen = (answer: Answer | undefined): Open | undefined => (answer?.state === 'open' ? answer : undefined);
 
-function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'finding' | 'reason'> {
+function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'finding' | 'reason' | 'cause'> {
   for (const name of ABOUT_SUBSTITUTE) {
     const warning = ifOpen(answers[name]);
     if (warning !== undefined) return { finding: warning.finding, reason: warning.reason };
@@ -51,7 +53,11 @@ function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'f
   const { finding, reason } = substitute;
   const record = recordOfCopy(substitute);
   if (finding === 'same' && record?.expiresAt !== undefined)
-    return { finding: 'expiring', reason: `${reason}, but expires there at ${record.expiresAt}` };
+    return {
+      finding: 'expiring',
+      reason: `${reason}, but expires there at ${record.expiresAt}`,
+      cause: { code: 'expiry', at: record.expiresAt },
+    };
   const { certificates } = answers;
   if (certificates?.state === 'met' && certificates.proof.kind === 'certificate-file')
     return { finding, reason: `${reason}, and ${certificates.proof.text}` };

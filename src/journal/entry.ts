@@ -6,6 +6,7 @@ import type { Expectation, Outputs } from '../device/adapter.ts';
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
+import type { LeftoverCause } from '../plan-model/causes.ts';
 
 export type EntryScope = 'prepare' | 'canary' | 'each' | 'after-each' | 'undo' | 'finally';
 
@@ -144,6 +145,8 @@ export type Entry =
       readonly device: string;
       readonly object: string;
       readonly reason: string | null;
+      /** Null if something has failed. Absent if the object was deleted. */
+      readonly cause?: LeftoverCause | null;
       readonly wrappingKey?: LeftWrappingKey;
     }
   | { readonly kind: 'cancel'; readonly by: string }

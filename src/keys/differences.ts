@@ -26,7 +26,8 @@ export const traitDifference = (
 };
 
 const HISTORY = 'The new device records that it has not generated the key itself';
-export const isHistory = ({ reason }: Difference): boolean => reason === HISTORY;
+const HISTORY_ATTRIBUTES: readonly string[] = [...HISTORY_TRAITS, 'always-sensitive', 'never-extractable'];
+export const isHistory = ({ attribute }: Difference): boolean => HISTORY_ATTRIBUTES.includes(attribute);
 
 /** True for a difference that every import has, whatever the key and the playbook are. */
 export const isOfEveryImport = (difference: Difference): boolean =>
@@ -79,7 +80,7 @@ export function foreignDifferences(record: KeyRecord, place: string, isService: 
   const { attributes, traits = {} } = record;
   const lacking = `${place} has no such attribute`;
   const unavoidable = unavoidableDifferences(record).map((difference) =>
-    difference.reason === OFFICER ? { ...difference, reason: lacking } : difference,
+    difference.attribute === 'trusted' && difference.from !== UNKNOWN ? { ...difference, reason: lacking } : difference,
   );
   return [
     ...(isService && attributes.extractable === true

@@ -3,6 +3,13 @@
 const MAX_NOTES = 8;
 const EXAMPLES = 3;
 
+export interface CountedNote {
+  /** The note as a plan shows it, with its count and some labels. */
+  readonly sentence: string;
+  readonly note: string;
+  readonly count: number;
+}
+
 export class KeyNotes {
   readonly #noun: string;
   readonly #groups = new Map<string, { count: number; readonly labels: string[] }>();
@@ -21,13 +28,22 @@ export class KeyNotes {
   }
 
   /** The most frequent notes come first, for example `4 keys (a, b, c, …): its auto_rotate_period does not travel.` */
-  get sentences(): readonly string[] {
+  get counted(): readonly CountedNote[] {
     const groups = [...this.#groups].sort(([, one], [, other]) => other.count - one.count);
-    const sentences = groups.slice(0, MAX_NOTES).map(([note, { count, labels }]) => {
+    return groups.slice(0, MAX_NOTES).map(([text, { count, labels }]) => {
       const amount = `${count.toLocaleString('en')} ${this.#noun}${count === 1 ? '' : 's'}`;
-      return `${amount} (${labels.join(', ')}${count > labels.length ? ', …' : ''}): ${note.replace(/\.$/, '')}.`;
+      const note = `${text.replace(/\.$/, '')}.`;
+      return {
+        sentence: `${amount} (${labels.join(', ')}${count > labels.length ? ', …' : ''}): ${note}`,
+        note,
+        count,
+      };
     });
-    const more = groups.length - sentences.length;
+  }
+
+  get sentences(): readonly string[] {
+    const sentences = this.counted.map(({ sentence }) => sentence);
+    const more = this.#groups.size - sentences.length;
     return more === 0 ? sentences : [...sentences, `Notes that are not shown here: ${more}. The plan lists them all.`];
   }
 }

@@ -19,6 +19,7 @@ import {
   usesIn,
 } from '../keys/key-record.ts';
 import { hasFixedUses } from '../keys/working-key.ts';
+import type { KeyCause } from '../plan-model/causes.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
 import type { Finding } from './findings.ts';
@@ -128,6 +129,7 @@ export interface Objection {
   readonly finding: Finding;
   readonly reason: string;
   readonly lost?: readonly string[] | undefined;
+  readonly cause?: KeyCause | undefined;
   readonly blocked?: string | undefined;
   readonly changed?: readonly string[] | undefined;
   readonly file?: string | undefined;

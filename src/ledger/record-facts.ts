@@ -2,7 +2,7 @@
 
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
-import { expiryIn, isVoidTrust, lacksStatement } from '../plan-model/causes.ts';
+import { lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
@@ -124,7 +124,7 @@ function addResult(
   result: CheckResult,
   fact: Dated,
 ): void {
-  const { finding, reason, copy, file, decision } = result;
+  const { finding, reason, cause, copy, file, decision } = result;
   const [{ by, at }, { files }] = [fact, ledger];
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
   const { unused } = entry;
@@ -174,9 +174,8 @@ function addResult(
   const isTrustOpen = finding === 'open-trust';
   if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
     entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
-  if (isTrustOpen && isVoidTrust(reason)) entry.hasAmbiguousName = true;
-  const expiresAt = finding === 'expiring' || finding === 'service-need' ? expiryIn(reason) : undefined;
-  if (expiresAt !== undefined) entry.expiresAt = expiresAt;
+  if (cause?.code === 'void-trust') entry.hasAmbiguousName = true;
+  if (cause?.code === 'expiry') entry.expiresAt = Date.parse(cause.at);
   if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
   if (finding === 'denied' && (entry.receipt?.at ?? 0) <= at) entry.receipt = undefined;
   if (FINDINGS[finding].mayGo)
@@ -191,7 +190,7 @@ function addResult(
   const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
   const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
   // The ledger itself knows whether a statement is still missing.
-  const isWaiting = lacksStatement(reason) || isTrustOpen || finding === 'other-format';
+  const isWaiting = lacksStatement(cause) || isTrustOpen || finding === 'other-format';
   const isObjecting = !isCleared(result) && !isDoneSince && !isWaiting;
   entry.objection = isObjecting
     ? {
@@ -199,6 +198,7 @@ function addResult(
         at,
         finding,
         reason,
+        cause,
         lost: result.lost,
         changed: result.changed,
         blocked: result.blocked,

@@ -12,6 +12,8 @@ import type { OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
+import type { KeyCause } from '../plan-model/causes.ts';
+import { causeOfCheck } from '../plan-model/earlier-causes.ts';
 import { createPrivateFolder, fileError, inBlocks, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './findings.ts';
@@ -50,6 +52,8 @@ export interface RecordHead {
   readonly edition?: string;
   /** For a check: what its cleared objects rest on. Releases before 0.4.1 have none. */
   readonly grounds?: Grounds;
+  /** True if the stored results have their causes. Releases up to 0.5.0 have stored only sentences. */
+  readonly hasCauses?: true;
 }
 
 /** Returns the sentences that belong to every statement about a check. */
@@ -71,6 +75,7 @@ export type ListedObject =
 export interface CheckResult {
   readonly finding: Finding;
   readonly reason: string;
+  readonly cause?: KeyCause | undefined;
   /** The same key on another device, with the fingerprint that both have. */
   readonly copy?: Locator;
   /** The uses that its copies lack, by their names in `allow_lost`. */
@@ -123,7 +128,12 @@ export async function writeRecord(
     head.kind === 'refusal' || head.kind === 'cut-over' ? `${head.device.serial}/${head.at}` : head.device.serial;
   const path = ledgerPath(home, head.kind, subject + part);
   if ((await pathExists(path)) && (await hasNewerHead(path))) return;
-  await writeLines(path, `The ${head.kind} of ${head.device.name}`, { format: FORMAT, ...head }, lines);
+  await writeLines(
+    path,
+    `The ${head.kind} of ${head.device.name}`,
+    { format: FORMAT, ...head, hasCauses: true },
+    lines,
+  );
 }
 
 export const ledgerPath = (
@@ -208,7 +218,7 @@ export async function readRecord(path: string): Promise<StoredRecord> {
   throw damaged(path, 'its first line is not the head of a record');
 }
 
-async function* linesOf(path: string, { total }: RecordHead): AsyncIterable<RecordLine> {
+async function* linesOf(path: string, { total, hasCauses }: RecordHead): AsyncIterable<RecordLine> {
   let count = -1;
   for await (const value of valuesIn(path)) {
     count += 1;
@@ -218,6 +228,7 @@ async function* linesOf(path: string, { total }: RecordHead): AsyncIterable<Reco
       throw damaged(path, `line ${count + 1} is not an object`);
     const line = value as RecordLine;
     if (line.result !== undefined && !Object.hasOwn(FINDINGS, line.result.finding)) throw newerRecord(path);
+    if (line.result !== undefined && !hasCauses) Object.assign(line.result, { cause: causeOfCheck(line.result) });
     yield line;
   }
   if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);

@@ -21,10 +21,11 @@ export async function blockedKeys(
   if (doubtful.length === 0 || work.mover === undefined) return blocked;
   const playbook = await playbookOf(work, 'move', work.mover);
   const { items } = await planStage(work, { name: 'move', playbook, keyList: chosenKeys(doubtful, listed) });
-  for (const { action, source, reason } of items) {
+  for (const item of items) {
+    const { action, source, reason } = item;
     if (action !== 'block' || source.kind !== 'key' || reason === null) continue;
     // The choice of a usage or a hash is a task of its own.
-    if (missingInput(reason) === undefined) blocked.set(locatorName(source.record.locator), reason);
+    if (missingInput(item) === undefined) blocked.set(locatorName(source.record.locator), reason);
   }
   return blocked;
 }

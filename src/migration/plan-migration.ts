@@ -71,7 +71,7 @@ export async function planMigration(
   const migration = await followedBy(work, new Ledger());
   const openWork = openWorkJson(remedied(work, foreseen, migration), migration);
   const startable = planned.stages.filter((stage) => planned.isAllowed(stage));
-  const firstStage = startable.find((stage) => !planned.documentOf(stage).isLater);
+  const firstStage = startable.find((stage) => planned.statusOf(stage).state !== 'later');
   return { work, found, planned, stageTasks, foreseen, openWork, startable, firstStage, saved, file };
 }
 
@@ -90,14 +90,14 @@ function foreseenBy(
   const unnamed = stageTasks.inputs.find(({ kind }) => kind === 'hash')?.count ?? 0;
   const isNeverGuessed = ({ kind, count }: Task): boolean => kind === 'guessed-hash' && count <= unnamed;
   // A stage may be about to create the key with the right hash. The check after it reports what is left.
-  const isCreating = planned.documents.some(
+  const isCreating = planned.statuses.some(
     ({ stage, summary }) => ['move', 'replace'].includes(stage) && summary.move > 0,
   );
   const isBeingCorrected = ({ kind }: Task): boolean => kind === 'other-hash' && isCreating;
   const ofSurvey = found.foreseen.filter(
     (task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)),
   );
-  const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.documents, given)];
+  const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.statuses, given)];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);
   return mergeTasks(ofSurvey, ofPlans.filter(isLarger));

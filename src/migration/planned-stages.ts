@@ -1,6 +1,5 @@
 /** Keeps the plan of each stage of one `migrate`, and decides which stages may start. */
 
-import { AWAITS_RECIPIENT } from '../device/built-in/built-ins.ts';
 import { canReencryptFiles } from '../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../plan/forecast/highlights.ts';
 import type { Plan, PlanHead } from '../plan-model/model.ts';
@@ -13,12 +12,14 @@ import {
   canStart,
   type FileKnowledge,
   lacksFolder,
+  type PlannedStage,
+  plannedStage,
   planStage,
   readStage,
   type Stage,
   type StageConsent,
-  stageDocument,
 } from './stage.ts';
+import { amountOf, awaitsRecipient, expectsWork, isBlocked, type StageStatus, willExpose } from './stage-status.ts';
 
 /** The options with which the operator has consented. */
 export interface GivenConsents {
@@ -31,7 +32,7 @@ export class PlannedStages {
   readonly #work: OpenMigration;
   readonly #given: GivenConsents;
   readonly #manifests: FoundStages['manifests'];
-  readonly #plans = new Map<Stage, StageDocument>();
+  readonly #plans = new Map<Stage, PlannedStage>();
   /** For each cut-over: the number of files that are in place, although the new manifest or the ledger lacks that. */
   readonly #unrecorded = new Map<Stage, number>();
   /** The manifests whose files are all proven to be in place, and recorded as such. */
@@ -51,7 +52,11 @@ export class PlannedStages {
   }
 
   get documents(): readonly StageDocument[] {
-    return [...this.#plans.values()];
+    return this.stages.map((stage) => this.documentOf(stage));
+  }
+
+  get statuses(): readonly StageStatus[] {
+    return this.stages.map((stage) => this.statusOf(stage));
   }
 
   get cannotBeUndone(): readonly string[] {
@@ -68,34 +73,47 @@ export class PlannedStages {
     return name === 'cut-over' && this.#finished.has(input?.manifest);
   }
 
+  statusOf(stage: Stage): StageStatus {
+    return this.#planOf(stage).status;
+  }
+
   documentOf(stage: Stage): StageDocument {
-    const document = this.#plans.get(stage);
-    if (document === undefined) throw new Error(`the stage ${stage.name} has no plan`);
-    return document;
+    const { status, document } = this.#planOf(stage);
+    if (status.state !== 'later') return document;
+    return { ...document, isLater: true, expected: amountOf(status), exposesPlaintext: status.exposesPlaintext };
+  }
+
+  #planOf(stage: Stage): PlannedStage {
+    const plan = this.#plans.get(stage);
+    if (plan === undefined) throw new Error(`the stage ${stage.name} has no plan`);
+    return plan;
   }
 
   /** Call this for each stage, in their order. Without `since`, no run will start from the plan. */
   async add(stage: Stage, since: EarlierPlan['since'] | null, known?: FileKnowledge): Promise<Plan> {
     const read = await readStage(this.#work, stage, known);
-    const document = this.#withLater(stage, stageDocument(stage, read.plan));
-    this.#plans.set(stage, document);
+    const { status: alone, document } = plannedStage(stage, read.plan);
+    const status = this.#withLater(stage, alone);
+    this.#plans.set(stage, { status, document });
     this.#heads.push(read.plan.head);
     if (stage.name === 'cut-over' && known) this.#unrecorded.set(stage, await countUnrecorded(read.plan, stage, known));
     if (isConverting(stage.name) && known && (await isFinished(read.plan, stage, known)))
       this.#finished.add(stage.input?.manifest);
-    const canBeFirst = this.#first === undefined && !document.isLater && !lacksFolder(stage) && this.isAllowed(stage);
+    const canBeFirst =
+      this.#first === undefined && status.state !== 'later' && !lacksFolder(stage) && this.isAllowed(stage);
     if (since !== null && canBeFirst) this.#first = { stage, earlier: { ...read, since } };
     return read.plan;
   }
 
   /** Plans a stage that needs no result of another one any more. */
   async planAgain(stage: Stage): Promise<void> {
-    this.#plans.set(stage, stageDocument(stage, await planStage(this.#work, stage)));
+    this.#plans.set(stage, plannedStage(stage, await planStage(this.#work, stage)));
   }
 
   /** Call this when a stage has had its turn. */
-  update(stage: Stage, document: StageDocument): void {
-    this.#plans.set(stage, document);
+  update(stage: Stage, { status, document }: PlannedStage, run: string | undefined): void {
+    if (run === undefined) this.#plans.set(stage, { status, document });
+    else this.#plans.set(stage, { status: { ...status, state: 'started' }, document: { ...document, run } });
   }
 
   /** Returns the plan from which the stage can start, if no run has come between. */
@@ -116,21 +134,20 @@ export class PlannedStages {
 
   isAllowed(stage: Stage): boolean {
     const { allowPlaintext, cutOver } = this.#given;
-    const plan = this.documentOf(stage);
+    const status = this.statusOf(stage);
     if (stage.name === 'cut-over' && !cutOver) return false;
-    if (stage.name === 'move' && !allowPlaintext && this.documents.some(isExposingEscrow)) return false;
-    return plan.isLater ? allowPlaintext || !willExpose(plan) : canStart(plan, this.consentFor(stage));
+    if (stage.name === 'move' && !allowPlaintext && this.statuses.some(isExposingEscrow)) return false;
+    return status.state === 'later' ? allowPlaintext || !willExpose(status) : canStart(status, this.consentFor(stage));
   }
 
   /** The applications change to the new keys at once, so the files of one manifest wait for those of the other. */
   async canCutOver(): Promise<boolean> {
     const stages = this.stages.filter(({ name }) => name === 'cut-over');
-    if (this.documents.some(awaitsRecipient)) return false;
+    if (this.statuses.some(awaitsRecipient)) return false;
     if (stages.length > 1) for (const stage of stages) await this.planAgain(stage);
-    const hasBlockedFiles = this.documents.some(({ stage, summary }) => stage === 'data' && summary.block > 0);
+    const hasBlockedFiles = this.statuses.some(({ stage, summary }) => stage === 'data' && summary.block > 0);
     if (hasBlockedFiles && !canReencryptFiles(this.#work.from, this.#work.to)) return false;
-    const isBlocked = ({ summary, blocks }: StageDocument): boolean => summary.block + blocks.length > 0;
-    return stages.length === 1 || !stages.some((stage) => isBlocked(this.documentOf(stage)));
+    return stages.length === 1 || !stages.some((stage) => isBlocked(this.statusOf(stage)));
   }
 
   /**
@@ -138,29 +155,29 @@ export class PlannedStages {
    * has already replaced all of these files. The final check still looks at every old key that is left.
    */
   dropFinishedData(): void {
-    for (const [stage, { summary }] of this.#plans) {
+    for (const stage of this.stages) {
+      const { summary } = this.statusOf(stage);
       if (!isConverting(stage.name) || summary.block === 0 || summary.move > 0) continue;
       const cutOver = this.stages.find(
         ({ name, input }) => name === 'cut-over' && input?.manifest === stage.input?.manifest,
       );
-      if (cutOver !== undefined && this.documentOf(cutOver).summary.duplicate === summary.total)
+      if (cutOver !== undefined && this.statusOf(cutOver).summary.duplicate === summary.total)
         this.#plans.delete(stage);
     }
   }
 
   /** Marks the plan of a stage that depends on the result of an earlier one with work. */
-  #withLater(stage: Stage, document: StageDocument): StageDocument {
+  #withLater(stage: Stage, status: StageStatus): StageStatus {
+    const later: StageStatus = { ...status, state: 'later' };
     // No file takes its place before all have their results.
-    if (stage.name === 'cut-over' && this.documents.some(awaitsRecipient)) return { ...document, isLater: true };
-    const needs = [...(STAGES[stage.name].needs ?? []), ...(awaitsRecipient(document) ? ['certificates'] : [])];
-    const isWaiting = this.documents.some(
-      ({ stage: name, isLater, summary }) => needs.includes(name) && (isLater || summary.move > 0),
-    );
-    if (!isWaiting || (isConverted(stage, document.summary) && !awaitsRecipient(document))) return document;
-    if (canReencryptFiles(this.#work.from, this.#work.to)) return { ...document, isLater: true };
+    if (stage.name === 'cut-over' && this.statuses.some(awaitsRecipient)) return later;
+    const needs = [...(STAGES[stage.name].needs ?? []), ...(awaitsRecipient(status) ? ['certificates'] : [])];
+    const isWaiting = this.statuses.some((earlier) => needs.includes(earlier.stage) && expectsWork(earlier));
+    if (!isWaiting || (isConverted(stage, status.summary) && !awaitsRecipient(status))) return status;
+    if (canReencryptFiles(this.#work.from, this.#work.to)) return later;
     // Between other devices, whole files are always refused, and data keys always pass through this computer.
-    if (stage.name === 'data') return document;
-    return { ...document, isLater: true, exposesPlaintext: document.exposesPlaintext || stage.name === 'deks' };
+    if (stage.name === 'data') return status;
+    return { ...later, exposesPlaintext: status.exposesPlaintext || stage.name === 'deks' };
   }
 }
 
@@ -183,21 +200,9 @@ async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStat
   return count;
 }
 
-export const awaitsRecipient = ({ skipped }: StageDocument): boolean =>
-  skipped.some(({ reason }) => reason === AWAITS_RECIPIENT);
-
-const isExposingEscrow = ({ stage, exposesPlaintext, summary }: StageDocument): boolean =>
+const isExposingEscrow = ({ stage, exposesPlaintext, summary }: StageStatus): boolean =>
   stage === 'escrow' && exposesPlaintext && summary.move > 0;
 
 /** True if every file of the stage has its result already, so that no earlier stage can give it more work. */
-const isConverted = ({ name, pinned }: Stage, { total, duplicate, skip }: StageDocument['summary']): boolean =>
+const isConverted = ({ name, pinned }: Stage, { total, duplicate, skip }: StageStatus['summary']): boolean =>
   isConverting(name) && pinned?.isWaiting !== true && duplicate > 0 && duplicate + skip === total;
-
-/** Whole files always need plaintext, although a plan that depends on an earlier stage cannot show that yet. */
-export const willExpose = ({ stage, exposesPlaintext }: StageDocument): boolean => exposesPlaintext || stage === 'data';
-
-/** A plan that depends on an earlier stage knows only its total. */
-export function amountOf({ isLater, summary, skipped }: StageDocument): number {
-  const waiting = skipped.find(({ reason }) => reason === AWAITS_RECIPIENT)?.count ?? 0;
-  return isLater ? summary.total - summary.skip + waiting - summary.duplicate : summary.move;
-}

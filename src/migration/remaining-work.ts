@@ -4,7 +4,6 @@ import { isKind } from '../device/adapter.ts';
 import { canCopyObjects } from '../device/migration-abilities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { locatorName } from '../keys/key-record.ts';
-import { NO_CERTIFICATE } from '../plan/selection/stage-files.ts';
 import { unlistedTasks } from '../standing/command-tasks.ts';
 import type { Context } from '../standing/object-needs.ts';
 import { checkedObject, nameOfObject } from '../standing/open-objects.ts';
@@ -13,8 +12,9 @@ import { mergeTasks, type Task, type TaskKind } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import type { FoundStages } from './find-stages.ts';
 import { isListed } from './listed-objects.ts';
-import { awaitsRecipient, type GivenConsents, type PlannedStages } from './planned-stages.ts';
+import type { GivenConsents, PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
+import { awaitsRecipient } from './stage-status.ts';
 import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
 
 interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests'> {
@@ -42,7 +42,7 @@ export class RemainingWork {
   constructor(work: OpenMigration, objects: readonly CheckedObject[], attempt: Attempt) {
     const { planned, stageTasks, given, listed, versions } = attempt;
     const hasOpenFile = objects.some(({ result }) => result.file !== undefined);
-    const options = optionTasks(planned.documents, given, hasOpenFile ? planned.unrecordedFiles : 0);
+    const options = optionTasks(planned.statuses, given, hasOpenFile ? planned.unrecordedFiles : 0);
     const waitsForPlaintext = plaintextTest(attempt);
     for (const object of objects) {
       const version = 'key' in object ? versions.stateOf(object.key) : undefined;
@@ -54,7 +54,7 @@ export class RemainingWork {
     const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
     this.#work = work;
     this.#planned = [...stageTasks.inputs, ...options];
-    this.#lacksOption = options.length > 0 || planned.documents.some(awaitsRecipient);
+    this.#lacksOption = options.length > 0 || planned.statuses.some(awaitsRecipient);
     this.#remarks = {
       certificates: [
         ...ignoredFiles(planned),
@@ -89,11 +89,11 @@ const inputOf = (object: CheckedObject, stageTasks: StageTasks): TaskKind | unde
 
 /** Returns a function that is true for an object whose stage lacks only `--allow-plaintext`. */
 function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => boolean {
-  const exposing = given.allowPlaintext ? [] : exposingStages(planned.documents);
+  const exposing = given.allowPlaintext ? [] : exposingStages(planned.statuses);
   const copiesData = exposing.some(({ stage }) => stage === 'objects');
   // Only stages that have not run are exposing, so none of them has released its list.
   const lists = planned.stages.flatMap((stage) => {
-    const plan = planned.documentOf(stage);
+    const plan = planned.statusOf(stage);
     const { keyList, playbook } = stage;
     const isWaiting = exposing.includes(plan) && plan.summary.skip === 0 && playbook.over?.kind === 'keys';
     return isWaiting && keyList !== undefined && 'found' in keyList ? [keyList.found] : [];
@@ -102,16 +102,14 @@ function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => 
     lists.some((keys) => isListed(object, keys)) || (copiesData && 'other' in object && object.other.kind === 'data');
 }
 
-const waitingMessages = ({ documents }: PlannedStages): readonly string[] =>
-  documents.some(awaitsRecipient)
+const waitingMessages = ({ statuses }: PlannedStages): readonly string[] =>
+  statuses.some(awaitsRecipient)
     ? ['The listed CMS messages wait for them, because they will name them as their recipient.']
     : [];
 
-function ignoredFiles({ documents }: PlannedStages): readonly string[] {
-  const skipped = documents
-    .find(({ stage }) => stage === 'certificates')
-    ?.skipped.find(({ reason }) => reason === NO_CERTIFICATE);
-  return skipped === undefined ? [] : [`These files there are no certificates: ${skipped.examples.join(', ')}.`];
+function ignoredFiles({ statuses }: PlannedStages): readonly string[] {
+  const names = statuses.flatMap(({ strayFiles }) => strayFiles);
+  return names.length === 0 ? [] : [`These files there are no certificates: ${firstNames(names, 3)}.`];
 }
 
 /** A plan file does only what it has promised. */
@@ -131,7 +129,7 @@ function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObj
   return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
 }
 
-const blockedStages = ({ documents }: PlannedStages): readonly string[] =>
-  documents.some(({ summary }) => summary.block > 0)
+const blockedStages = ({ statuses }: PlannedStages): readonly string[] =>
+  statuses.some(({ summary }) => summary.block > 0)
     ? ['First correct what the plan has blocked, and then repeat this command.']
     : [];

@@ -108,8 +108,14 @@ async function takeStep(
   const ask = async (plan: StageDocument): Promise<void> =>
     await confirm?.(planToConfirm(work, { ...parts, runs, stages: [plan] }, waitingFor));
   const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
-  const { plan, result } = await runStage(work, stage, consent, since && { ...(await readStage(work, stage)), since });
-  const open = [...tasks, ...tooEarlyTasks(next.step, plan.summary.skip, plan.skipped[0])];
+  const { plan: planned, result } = await runStage(
+    work,
+    stage,
+    consent,
+    since && { ...(await readStage(work, stage)), since },
+  );
+  const plan = planned.document;
+  const open = [...tasks, ...tooEarlyTasks(next.step, planned.status.summary.skip, plan.skipped[0])];
   if (result === null) return ending({ ...parts, stages: [plan] }, open);
   runs.push(result);
   // The counts and the check are from before the run, so the result leaves them out.

@@ -34,7 +34,7 @@ export async function runStages(
       planned.consentFor(stage),
       planned.takeEarlierPlan(stage),
     );
-    planned.update(stage, result === null ? plan : { ...plan, run: result.run });
+    planned.update(stage, plan, result?.run);
     if (signatures !== undefined) return { tasks: [signatures] };
     if (result === null) continue;
     runs.push(result);
@@ -56,7 +56,7 @@ export async function keepCertificates(work: OpenMigration, open: readonly Check
 
 /** The plan of a blocked stage can suggest a command that writes CSRs into its folder. */
 export async function makeFoldersOfBlocked(planned: PlannedStages): Promise<void> {
-  const blocked = planned.stages.filter((stage) => planned.documentOf(stage).summary.block > 0);
+  const blocked = planned.stages.filter((stage) => planned.statusOf(stage).summary.block > 0);
   await makeFolders(blocked.flatMap(({ input }) => input?.folder ?? []));
 }
 

@@ -9,8 +9,9 @@ import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import { readMigrationPlan } from '../plan/saved/migration-plan-file.ts';
 import type { Pin } from '../plan/saved/pin.ts';
-import { APPEARED, pinOf } from '../plan/saved/pinned-items.ts';
+import { pinOf } from '../plan/saved/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/selection/read-key-list.ts';
+import { hasCause, SKIP_REASONS } from '../plan-model/causes.ts';
 import {
   isTrustColumn,
   type KeyList,
@@ -150,7 +151,7 @@ export class SavedPlan {
     const untouched = keys.filter(({ record, route }) => record.versionOf === undefined || route !== 'nothing');
     for (const { record } of untouched)
       if (!this.#open.has(locatorName(record.locator)) && !named.has(record.label || `id ${record.id}`))
-        this.appeared.push({ label: record.label || shownName(record), reason: APPEARED });
+        this.appeared.push({ label: record.label || shownName(record), reason: SKIP_REASONS.appeared });
     for (const { record, route } of keys) if (route === 'nothing') this.#open.delete(locatorName(record.locator));
     // Two keys can have one name.
     for (const { record, route } of keys) if (route !== 'nothing') this.#open.add(keptName(record.locator));
@@ -174,8 +175,8 @@ export class SavedPlan {
   /** Call this with today's plan of each stage. It adds the files that the saved plan lacks to `appeared`. */
   planned({ items }: Plan): void {
     const named = new Set(this.appeared.map(({ label }) => label));
-    for (const { label, reason, source } of items)
-      if (reason === APPEARED && source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
+    for (const { label, reason, source } of items.filter((item) => hasCause(item, 'appeared')))
+      if (source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
   }
 
   /** Reads the file again, and returns its stages. Leaves out sharing, and a move whose keys have all arrived. */

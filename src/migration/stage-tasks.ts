@@ -1,15 +1,15 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
 import { locatorName, shownName } from '../keys/key-record.ts';
 import { isLostUse } from '../plan/forecast/highlights.ts';
-import { lacksHash, lacksSubject, usagesToChoose } from '../plan-model/causes.ts';
+import { causeIn, hasCause } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
-import type { StageDocument } from '../report/documents.ts';
 import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../standing/command-tasks.ts';
 import type { Task } from '../standing/tasks.ts';
-import { amountOf, awaitsRecipient, type GivenConsents, willExpose } from './planned-stages.ts';
+import type { GivenConsents } from './planned-stages.ts';
 import type { Stage } from './stage.ts';
+import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
 
 export class StageTasks {
   /** The keys that are blocked until the migration has an input, by `locatorName`. */
@@ -35,11 +35,11 @@ export class StageTasks {
     this.#weakened += Math.max(0, ...losses.map(({ count }) => count));
   }
 
-  #addBlocked({ source, reason }: PlanItem): void {
-    if (source.kind !== 'key' || reason === null) return;
-    const input = missingInput(reason);
-    if (input === undefined) return;
-    for (const usage of usagesToChoose(reason) ?? []) this.#usages.add(usage);
+  #addBlocked(item: PlanItem): void {
+    const { source } = item;
+    const input = missingInput(item);
+    if (source.kind !== 'key' || input === undefined) return;
+    for (const usage of causeIn(item, 'lacks-usage')?.values ?? []) this.#usages.add(usage);
     const name = namedKey(source.record);
     const object = { name, label: shownName(source.record), hasArrived: false };
     this.#blocked.set(locatorName(name), { input, object });
@@ -60,36 +60,34 @@ export class StageTasks {
   }
 }
 
-/** Returns the input for which a plan has blocked a key with this reason. */
-export function missingInput(reason: string): BlockedKey['input'] | undefined {
-  if (usagesToChoose(reason) !== undefined) return 'usage';
-  if (lacksHash(reason)) return 'hash';
-  return lacksSubject(reason) ? 'subject' : undefined;
+/** Returns the input for which a plan has blocked the item. */
+export function missingInput(item: PlanItem): BlockedKey['input'] | undefined {
+  if (hasCause(item, 'lacks-usage')) return 'usage';
+  if (hasCause(item, 'lacks-hash')) return 'hash';
+  return hasCause(item, 'lacks-subject') ? 'subject' : undefined;
 }
 
 const isAdopting = ({ action, source }: PlanItem): boolean =>
   action === 'move' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;
 
-const isOpen = ({ run, isLater, summary }: StageDocument): boolean =>
-  run === undefined && (isLater === true || summary.move > 0);
+const isOpen = (status: StageStatus): boolean => status.state !== 'started' && expectsWork(status);
 
-export const exposingStages = (stages: readonly StageDocument[]): readonly StageDocument[] =>
+export const exposingStages = (stages: readonly StageStatus[]): readonly StageStatus[] =>
   stages.filter((stage) => isOpen(stage) && willExpose(stage));
 
 /** Returns the tasks of the stages that have not run, and that need an option which the operator has not given. */
 export function optionTasks(
-  stages: readonly StageDocument[],
+  stages: readonly StageStatus[],
   given: GivenConsents,
   unrecordedFiles = 0,
 ): readonly Task[] {
   const exposing = given.allowPlaintext ? [] : exposingStages(stages);
   // A cut-over that was planned before its files has no results if the stage that converts them was blocked.
-  const isConverted = stages.some(({ stage, run, isLater }) => isConverting(stage) && (run !== undefined || isLater));
+  const isConverted = stages.some(({ stage, state }) => isConverting(stage) && state !== 'planned');
   const committing = stages.filter(
     (each) => each.stage === 'cut-over' && !given.cutOver && isOpen(each) && (each.summary.move > 0 || isConverted),
   );
-  const amountsOf = (all: readonly StageDocument[]) =>
-    all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
+  const amountsOf = (all: readonly StageStatus[]) => all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
   const isUnfinished = !given.cutOver && committing.length === 0 && unrecordedFiles > 0;
   const committed = isUnfinished ? [{ noun: 'file', count: unrecordedFiles }] : amountsOf(committing);
   return consentTasks(amountsOf(exposing), committed, stages.some(awaitsRecipient));

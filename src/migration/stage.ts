@@ -10,13 +10,12 @@ import { differenceSentences } from '../plan/forecast/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../plan/forecast/highlights.ts';
 import type { Limits } from '../plan/plan-items.ts';
 import type { Pin } from '../plan/saved/pin.ts';
-import { leftBehindIn } from '../plan-model/causes.ts';
 import { lastingEffectLines } from '../plan-model/effects.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { hasOwnPlaybook, itemName, newNameOf, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
-import { nounOf, workOf } from '../plan-model/work.ts';
+import { workOf } from '../plan-model/work.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
 import type { StageName } from '../playbook/stages.ts';
@@ -28,6 +27,7 @@ import { type Follow, start } from '../session/runs/start-run.ts';
 import type { Task } from '../standing/tasks.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import type { EscrowGaps } from './escrow-gaps.ts';
+import { type StageStatus, stageStatus } from './stage-status.ts';
 
 export interface MigrationOptions extends SessionOptions {
   /** The path of the migration's file. */
@@ -180,7 +180,7 @@ export async function runStage(
   stage: Stage,
   consent: StageConsent,
   earlier?: EarlierPlan,
-): Promise<{ readonly plan: StageDocument; readonly result: RunResult | null; readonly signatures?: Task }> {
+): Promise<{ readonly plan: PlannedStage; readonly result: RunResult | null; readonly signatures?: Task }> {
   const options = await optionsFor(work, stage);
   return await withNewPlan(
     work.caller,
@@ -188,13 +188,13 @@ export async function runStage(
     options,
     async (ready) => {
       if (stage.name === 'escrow') work.escrowGaps?.notePlan(ready.plan);
-      const plan = stageDocument(stage, ready.plan);
-      if (!canStart(plan, consent)) return { plan, result: null };
+      const plan = plannedStage(stage, ready.plan);
+      if (!canStart(plan.status, consent)) return { plan, result: null };
       const migrationPlan = await stage.pinned?.permission();
       if (migrationPlan !== undefined && 'kind' in migrationPlan)
         return { plan, result: null, signatures: migrationPlan };
-      const confirm = async (): Promise<void> => await consent.confirm?.(plan);
-      const allowPlaintext = consent.allowPlaintext || plan.summary.move === 0;
+      const confirm = async (): Promise<void> => await consent.confirm?.(plan.document);
+      const allowPlaintext = consent.allowPlaintext || plan.status.summary.move === 0;
       return {
         plan,
         result: await start(
@@ -215,9 +215,9 @@ export function releaseKeys({ playbook, keyList }: Stage): void {
   if (playbook.over?.kind === 'keys' && keyList !== undefined && 'found' in keyList) releaseField(keyList, 'found');
 }
 
-export const canStart = (plan: StageDocument, consent: StageConsent): boolean =>
+export const canStart = (plan: StageStatus, consent: StageConsent): boolean =>
   (hasWork(plan) || consent.isRereading === true) &&
-  plan.blocks.length === 0 &&
+  !plan.isRefused &&
   (plan.summary.block === 0 || consent.skipBlocked) &&
   (!plan.exposesPlaintext || consent.allowPlaintext || plan.summary.move === 0);
 
@@ -225,7 +225,7 @@ export const canStart = (plan: StageDocument, consent: StageConsent): boolean =>
  * A key may have no use left for a step of its retirement, for example if it only signs. A run must still record the
  * step, because the next step and the waiting time depend on that record.
  */
-const hasWork = ({ stage, summary }: StageDocument): boolean =>
+const hasWork = ({ stage, summary }: StageStatus): boolean =>
   summary.move > 0 || ((stage === 'retire-1' || stage === 'retire-2') && summary.duplicate > 0);
 
 const MAX_REASONS = 8;
@@ -234,6 +234,7 @@ const EXAMPLES = 3;
 export interface Explained {
   readonly label: string;
   readonly reason?: string | null | undefined;
+  readonly causes?: PlanItem['causes'];
 }
 
 /** The most frequent reason comes first. */
@@ -244,11 +245,23 @@ export const byReason = (items: readonly Explained[]): StageDocument['blocked'] 
       reason,
       count: all.length,
       examples: all.slice(0, EXAMPLES).map(({ label }) => label),
+      ...(Boolean(all[0]?.causes?.length) && { causes: all[0]?.causes?.map(({ code }) => code) }),
     }));
+
+export interface PlannedStage {
+  readonly status: StageStatus;
+  readonly document: StageDocument;
+}
+
+export function plannedStage(stage: Stage, plan: Plan): PlannedStage {
+  const status = stageStatus(stage.name, plan, stage.pinned?.pin);
+  return { status, document: stageDocument(stage, plan, status) };
+}
 
 export function stageDocument(
   { name, note, device, pinned, approvedStep, listsKeys, input }: Omit<Stage, 'playbook'>,
   { head, items }: Plan,
+  { noun, summary } = stageStatus(name, { head, items }, pinned?.pin),
 ): StageDocument {
   const gone = (pinned?.pin.missingFrom(items) ?? []).map((item) => ({
     label: itemName(item),
@@ -258,10 +271,10 @@ export function stageDocument(
   const reasonsOf = (action: string): StageDocument['blocked'] => {
     const named = items
       .filter((item) => item.action === action)
-      .map((item) => ({ label: itemName(item), reason: item.reason }));
+      .map((item) => ({ label: itemName(item), reason: item.reason, causes: item.causes }));
     return byReason([...gone.filter((item) => item.action === action), ...named]).slice(0, MAX_REASONS);
   };
-  const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
+  const notable = notableNotes({ head, items }, noun);
   // The playbook in a saved plan has no file.
   const described = { ...head, playbookFile: (pinned?.pin.head ?? head).playbookFile };
   const first = [note ?? [], head.notable ?? []].flat();
@@ -273,7 +286,7 @@ export function stageDocument(
     ...(device === undefined ? {} : { device }),
     noun,
     will: onlyWritesRequests({ input }) ? GET_NEW_CSR : workOf(head).verbs.will,
-    summary: { ...head.summary, total: head.summary.total + gone.length, block: head.summary.block + gone.length },
+    summary,
     renamed: items.filter((item) => item.action === 'move' && newNameOf(item, described)).length,
     effects: lastingEffectLines(head.effects),
     ...(hasOwnPlaybook(described) && { isOwnPlaybook: true }),
@@ -282,12 +295,13 @@ export function stageDocument(
     differences: differenceSentences(head.differences),
     notes: [...first, ...notes.sentences],
     cannotBeUndone: finalSentences(head),
-    notable: { differences: notableDifferences(head), notes: [...first, ...notableNotes({ head, items }, noun)] },
+    notable: { differences: notableDifferences(head), notes: [...first, ...notable.sentences] },
+    ...(noun === 'key' && notable.counted.length > 0 && { keyNotes: notable.counted }),
     publicKeys: items.filter(
       ({ action, source }) => action === 'move' && source.kind === 'key' && source.record.class === 'public',
     ).length,
     ...(head.workingKeys && { workingKeys: head.workingKeys.count }),
-    leftBehind: head.warnings.flatMap((warning) => leftBehindIn(warning) ?? []),
+    leftBehind: (head.warningCauses ?? []).flatMap((cause) => (cause.code === 'left-behind' ? cause.objects : [])),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(
       0,

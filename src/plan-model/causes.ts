@@ -1,16 +1,46 @@
 /**
- * The causes to which code reacts. Released journals, plans, ledger files and JSON documents have no field for a cause,
- * and store it as a part of a sentence. Only this file writes and reads those parts. Their wording must never change.
+ * The causes to which code reacts, and the sentences that belong to them. A cause travels beside its sentence, as a
+ * code with its values. No decision reads a sentence, so each of them can be reworded.
  */
+import type { Finding } from '../device/adapter.ts';
 import type { Step } from '../playbook/model.ts';
-import type { PlanItem } from './model.ts';
+
+/** The cause for which a plan blocks or skips an item. */
+export interface ItemCause {
+  readonly code: NonNullable<Finding['cause']> | keyof typeof SKIP_REASONS | 'work-left-out';
+  /** The values that would settle the cause; see `Finding.values`. */
+  readonly values?: readonly string[] | undefined;
+}
+
+interface WithCauses {
+  readonly causes?: readonly ItemCause[] | undefined;
+}
+
+/** All items without a known cause share this list. */
+export const NO_CAUSES: readonly ItemCause[] = [];
+
+export const causeIn = ({ causes }: WithCauses, code: ItemCause['code']): ItemCause | undefined =>
+  causes?.find((cause) => cause.code === code);
+
+export const hasCause = (item: WithCauses, code: ItemCause['code']): boolean => causeIn(item, code) !== undefined;
+
+/** The planner skips an item for these causes without asking a device. */
+export const SKIP_REASONS = {
+  appeared: 'it is new since the plan was made',
+  'awaits-recipient':
+    'it is a CMS message, and waits for the certificate of the successor, which will be its recipient',
+  'no-certificate': 'it has no readable certificate',
+} as const;
+
+/** Returns the fields of a candidate that the planner skips. */
+export const skipFor = (code: keyof typeof SKIP_REASONS) => ({ skip: SKIP_REASONS[code], skipCause: code });
 
 const SKIP_CAUSES = ['already-there', 'blocked'] as const;
 
 /** Why a run has skipped an item. An item without a cause was left out by its playbook. */
 export type SkipCause = (typeof SKIP_CAUSES)[number];
 
-/** Returns the `reason` that a journal stores. */
+/** Returns the `reason` of journals and JSON documents, which begins with the code of its cause. */
 export const storedReason = (cause: SkipCause | null, text: string): string =>
   cause === null ? text : `${cause}: ${text}`;
 
@@ -21,100 +51,88 @@ export function readReason(reason: string | null | undefined): { cause: SkipCaus
 }
 
 /** The cause with which a run skips an item that its plan does not move. */
-export const plannedCause = ({ action }: PlanItem): SkipCause | null =>
+export const plannedCause = ({ action }: { readonly action: string }): SkipCause | null =>
   action === 'duplicate' ? 'already-there' : action === 'block' ? 'blocked' : null;
 
-const LEFT_OUT = 'the playbook leaves it out, because ';
+/** Returns the `reason` of an item whose work is left out. Each clause names a condition. */
+export const leftOutReason = (clauses: readonly string[]): string =>
+  `the playbook leaves it out, because ${clauses.join(', and ')}`;
 
-/** Returns the `reason` of an item whose work is left out. Each cause is a clause. */
-export const leftOutReason = (causes: readonly string[]): string => `${LEFT_OUT}${causes.join(', and ')}`;
+/** The reasons for which unlisted data or an application may still need a replaced key. */
+export const DATA_REASONS = {
+  'no-statement':
+    'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
+  'no-cut-over':
+    'applications can still encrypt with it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over',
+  'rotated-since-cut-over':
+    'it was rotated after the cut-over, so an application may still encrypt with it; when all have changed to the successor, run keyferry migrate --cut-over again',
+  'rotated-since-replacement':
+    'it was rotated after it was replaced, so an application may still sign with it; when all have changed to the successor, run keyferry migrate --cut-over',
+} as const;
 
-export const isWorkLeftOut = ({ reason }: { readonly reason: string }): boolean => reason.startsWith(LEFT_OUT);
+/** The cause behind a finding of the gate, where the finding alone does not tell the task. */
+export type KeyCause =
+  | { readonly code: keyof typeof DATA_REASONS }
+  /** The name in a statement about trust fits several keys, or the statement was about other keys. */
+  | { readonly code: 'void-trust' }
+  /** The copy expires at this time, in ISO 8601. */
+  | { readonly code: 'expiry'; readonly at: string };
 
-/** The reason that a check stores for a key that only waits for a statement about other data. */
-export const NO_STATEMENT =
-  'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it';
+export const lacksCutOver = (cause: KeyCause | undefined): boolean =>
+  cause?.code === 'no-cut-over' ||
+  cause?.code === 'rotated-since-cut-over' ||
+  cause?.code === 'rotated-since-replacement';
 
-/** Stored checks of earlier releases have this reason. */
-const EARLIER_NO_STATEMENT =
-  'its successor cannot read its data, and nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, or with -i elsewhere=… when you retire it';
+/** True if the statement about other data is missing, or does not count yet. */
+export const lacksStatement = (cause: KeyCause | undefined): boolean =>
+  cause?.code === 'no-statement' || cause?.code === 'no-cut-over' || cause?.code === 'rotated-since-cut-over';
 
-/** The reason for a key that keyferry cannot switch off, so that its statement counts only after the cut-over. */
-export const NO_CUT_OVER =
-  'applications can still encrypt with it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over';
+export type WarningCause =
+  /** Data may be lost. Pages show such a warning as a problem. */
+  | { readonly code: 'open-data' }
+  /** The plan leaves out nothing but public keys that travel with their private keys. */
+  | { readonly code: 'public-halves' }
+  /** No key takes these objects along. */
+  | { readonly code: 'left-behind'; readonly objects: string };
 
-export const ROTATED_SINCE_CUT_OVER =
-  'it was rotated after the cut-over, so an application may still encrypt with it; when all have changed to the successor, run keyferry migrate --cut-over again';
+/** A warning while its plan is made. Most warnings have no cause. */
+export type Warning = string | { readonly text: string; readonly cause: WarningCause };
 
-/** For a key that reads no data, and so needs a cut-over only after a rotation. */
-export const ROTATED_SINCE_REPLACEMENT =
-  'it was rotated after it was replaced, so an application may still sign with it; when all have changed to the successor, run keyferry migrate --cut-over';
+export interface StoredWarnings {
+  readonly warnings: readonly string[];
+  /** `at` is a position in `warnings`. Absent in the journals of releases up to 0.5.0. */
+  readonly warningCauses?: readonly (WarningCause & { readonly at: number })[];
+}
 
-export const lacksCutOver = (reason: string): boolean =>
-  [NO_CUT_OVER, ROTATED_SINCE_CUT_OVER, ROTATED_SINCE_REPLACEMENT].includes(reason);
+export const storedWarnings = (warnings: readonly Warning[]): Required<StoredWarnings> => ({
+  warnings: warnings.map((warning) => (typeof warning === 'string' ? warning : warning.text)),
+  warningCauses: warnings.flatMap((warning, at) => (typeof warning === 'string' ? [] : { ...warning.cause, at })),
+});
 
-export const lacksStatement = (reason: string): boolean =>
-  [NO_STATEMENT, EARLIER_NO_STATEMENT, NO_CUT_OVER, ROTATED_SINCE_CUT_OVER].includes(reason);
-
-/** The start of a plan's warning about data that may be lost. Pages show such a warning as a problem. */
-export const OPEN_DATA = 'data may still need ';
-
-export const isAboutOpenData = (warning: string): boolean => warning.startsWith(OPEN_DATA);
+/** Returns the warnings that have this cause, and then the others. */
+export function splitWarnings(
+  { warnings, warningCauses = [] }: StoredWarnings,
+  code: WarningCause['code'],
+): readonly [matching: readonly string[], others: readonly string[]] {
+  const positions = warningCauses.filter((cause) => cause.code === code).map(({ at }) => at);
+  return [warnings.filter((_, at) => positions.includes(at)), warnings.filter((_, at) => !positions.includes(at))];
+}
 
 /** Returns a plan's block or warning for the finding of a step that runs only once. */
 export const stepSentence = ({ block, id, target, action }: Step, reason: string): string =>
   `${block} step ${id} (${target}.${action}): ${reason}`;
 
-/** Returns the finding of such a warning if it names objects that no key takes along. */
-export const leftBehindIn = (warning: string): string | undefined =>
-  /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s.exec(warning)?.[1];
+/**
+ * An object can stay on a device although nothing has failed. held: its run has not ended. ending: its device will
+ * delete it later by itself.
+ */
+export type LeftoverCause = 'held' | 'ending';
 
-/** The `reason` that a result gives for a temporary object which stays on a device because its run has not ended. */
-export const HELD = 'held by this run until it ends; resume or cancel it';
+export const HELD = { cause: 'held', reason: 'held by this run until it ends; resume or cancel it' } as const;
 
-export const isHeld = ({ reason }: { readonly reason: string }): boolean => reason === HELD;
+/** `fate` says how the device will delete the object. */
+export const endingReason = (fate: string): string => `not deleted yet: ${fate}`;
 
-const ENDING = 'not deleted yet: ';
+export const isHeld = ({ cause }: { readonly cause?: LeftoverCause }): boolean => cause === 'held';
 
-/** Returns the `reason` for an object that its device will delete later by itself. `fate` says how. */
-export const endingReason = (fate: string): string => `${ENDING}${fate}`;
-
-export const isEnding = ({ reason }: { readonly reason: string }): boolean => reason.startsWith(ENDING);
-
-const ROUTINE_NOTES = [
-  /^has \d+ certificates?(, and \d+ certificates? of its issuers)?$/,
-  /^gets a successor: [^;]*, with new material$/,
-  /^its CSR has the same subject, names and uses as /,
-  /^gets alias\/\S*$/,
-  /^[a-z, ]+ will be switched off$/,
-];
-
-/** True for a note about an item that only repeats what its plan is for. */
-export const isRoutineNote = (note: string): boolean => ROUTINE_NOTES.some((pattern) => pattern.test(note));
-
-/** True for the warning of a plan that leaves out nothing but public keys which travel with their private keys. */
-export const isAboutHalves = (warning: string): boolean =>
-  /^the playbook leaves out [^;]*; (it is the public key of a selected pair|all of them (are public keys|is the public key) of selected pairs)$/.test(
-    warning,
-  );
-
-/** True if a plan blocks a key pair because nothing says whom its CSR is for. The second wording is that of 0.3. */
-export const lacksSubject = (reason: string): boolean =>
-  /so its CSR needs a subject|so the playbook must set the subject of the CSR/.test(reason);
-
-/** Returns the usages to choose from, if a plan blocks a key because AWS KMS allows only one. */
-export const usagesToChoose = (reason: string): readonly string[] | undefined =>
-  /a KMS key has one usage: say with usage: whether it is for (\w+(?: or \w+)*)/.exec(reason)?.[1]?.split(' or ');
-
-/** True if a plan blocks an HMAC key until somebody names its hash. */
-export const lacksHash = (reason: string): boolean => reason.includes('no HMAC spec follows from a secret of');
-
-/** True if a check has found a statement about trust whose name fits several keys, or that was about other keys. */
-export const isVoidTrust = (reason: string): boolean =>
-  /about trust (fits several keys|was made for another key)/.test(reason);
-
-/** Returns when a copy expires according to the reason of a check, in milliseconds since the epoch. */
-export function expiryIn(reason: string): number | undefined {
-  const [, end] = /expires (?:there )?at (\d[\d:.T-]+Z)/.exec(reason) ?? [];
-  return end === undefined ? undefined : Date.parse(end);
-}
+export const isEnding = ({ cause }: { readonly cause?: LeftoverCause }): boolean => cause === 'ending';

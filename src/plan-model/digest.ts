@@ -18,14 +18,15 @@ export const listedRecord = (record: KeyRecord): KeyRecord =>
 
 /**
  * Changes an item that was just read from a file or a journal, so that it shares the texts of its key with all other
- * records, and its notes and effects with the item before it.
+ * records, and its notes, causes and effects with the item before it.
  */
 export function compactItem(item: PlanItem, previous: PlanItem | undefined): PlanItem {
   const { source } = item;
   if (source.kind === 'key') Object.assign(source, { record: compactRecord(source.record) });
   if (source.kind === 'key' && source.mechanism) Object.assign(source, { mechanism: sharedText(source.mechanism) });
-  if (item.effects !== undefined && isDeepStrictEqual(previous?.effects, item.effects))
-    Object.assign(item, { effects: previous?.effects });
+  for (const name of ['effects', 'causes', 'routineNotes'] as const)
+    if (item[name] !== undefined && isDeepStrictEqual(previous?.[name], item[name]))
+      Object.assign(item, { [name]: previous?.[name] });
   return Object.assign(item, {
     key: onlyCopy(item.key),
     label: onlyCopy(item.label),
@@ -42,6 +43,8 @@ export function itemLine(item: PlanItem): string {
     action: item.action,
     reason: item.reason,
     notes: item.notes,
+    causes: item.hasRecognisedCauses ? undefined : item.causes,
+    routineNotes: item.hasRecognisedCauses ? undefined : item.routineNotes,
     gate: item.gate,
     trust: item.trust,
     isTrustOpen: item.isTrustOpen,
@@ -130,6 +133,7 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     },
     blocks: head.blocks,
     warnings: head.warnings,
+    warningCauses: head.hasRecognisedCauses || head.warningCauses?.length === 0 ? undefined : head.warningCauses,
     trustStatements: head.trustStatements,
     workingKeys: head.workingKeys,
     grounds: head.grounds,

@@ -2,7 +2,7 @@
 
 import { basename } from 'node:path';
 import type { Fact } from '../device/action-spec.ts';
-import type { BoundDevice, Finding, Trust } from '../device/adapter.ts';
+import type { BoundDevice, Trust } from '../device/adapter.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
@@ -10,6 +10,7 @@ import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
+import type { ItemCause, StoredWarnings } from './causes.ts';
 import { type CountedEffect, type ItemEffect, newKeysOf } from './effects.ts';
 import type { Listing } from './key-list.ts';
 import { releaseField } from './release-field.ts';
@@ -33,10 +34,14 @@ export interface PlanItem {
   readonly label: string;
   readonly action: ItemAction;
   readonly reason: string | null;
-  /** The cause of a block, if a device has named one. Plan files and journals do not store it. */
-  readonly cause?: Finding['cause'];
+  /** For a blocked or skipped item: the causes behind `reason` to which code reacts. */
+  readonly causes?: readonly ItemCause[];
   /** Information that does not change the action. */
   readonly notes: readonly string[];
+  /** The positions of the notes that only repeat what the plan is for. Absent if the item has no notes. */
+  readonly routineNotes?: readonly number[] | undefined;
+  /** True if `causes` and `routineNotes` come from the sentences of an earlier release. No digest covers them then. */
+  readonly hasRecognisedCauses?: true;
   /**
    * The answer of the gate for a key that the run switches off or destroys. proven: it has another way. only-here: it
    * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
@@ -184,7 +189,7 @@ export interface PlanApproval {
 }
 
 /** Everything in a plan except its items. */
-export interface PlanHead {
+export interface PlanHead extends StoredWarnings {
   readonly format: 1 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
@@ -219,7 +224,8 @@ export interface PlanHead {
   readonly itemsHash: string;
   /** Problems of the whole plan that prevent a run. */
   readonly blocks: readonly string[];
-  readonly warnings: readonly string[];
+  /** True if `warningCauses` comes from the sentences of an earlier release. No digest covers it then. */
+  readonly hasRecognisedCauses?: true;
   /** The warnings that the short plan of a migration shows too. Absent if there are none. */
   readonly notable?: readonly string[];
   /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */

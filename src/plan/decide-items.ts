@@ -43,6 +43,12 @@ const addOnce = (list: string[], text: string): void => {
   if (!list.includes(text)) list.push(text);
 };
 
+function addNote({ notes, routineNotes }: Draft, { reason, isRoutine }: Finding): void {
+  if (notes.includes(reason)) return;
+  if (isRoutine) routineNotes.push(notes.length);
+  notes.push(reason);
+}
+
 function block(draft: Draft, why: string | Finding): void {
   const finding: Finding = typeof why === 'string' ? { level: 'block', reason: why } : why;
   draft.action = 'block';
@@ -56,6 +62,7 @@ export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   readonly problem?: string | undefined;
   /** Why the item is skipped before any device is asked, even if it has a problem. */
   readonly skip?: string | undefined;
+  readonly skipCause?: Draft['skipCause'];
   /** A note that is known before any device is asked. */
   readonly note?: string | undefined;
   /** Why the item needs no step, even if it has a problem. */
@@ -176,7 +183,7 @@ async function previewGroup<Item extends Candidate>(
       const draft = draftOf(candidate, context, climbs.get(candidate)?.mechanism, isTried);
       drafts.set(candidate, draft);
       if (candidate.skip !== undefined) {
-        Object.assign(draft, { action: 'skip', reasons: [candidate.skip] });
+        Object.assign(draft, { action: 'skip', reasons: [candidate.skip], skipCause: candidate.skipCause });
         return [];
       }
       if (candidate.done !== undefined) {
@@ -303,8 +310,9 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
   for (const step of context.playbook.afterEach) {
     const moving = drafts.filter((draft) => draft.action === 'move');
     await previewStep(step, moving, context, (draft, findings) => {
-      for (const { level, reason } of findings) {
-        addOnce(draft.notes, level === 'note' ? reason : `afterwards, ${step.id}: ${reason}`);
+      for (const finding of findings) {
+        if (finding.level === 'note') addNote(draft, finding);
+        else addOnce(draft.notes, `afterwards, ${step.id}: ${finding.reason}`);
       }
     });
     // A run shreds and marks only files whose keys it imported itself. If an earlier run was killed before that, the
@@ -338,7 +346,7 @@ async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Pro
     for (const trial of await trials.ofKey(record, scope, context)) {
       const finding = trialFinding(trial, scope, context);
       if (finding?.level === 'block') block(draft, finding);
-      else if (finding !== null) addOnce(draft.notes, finding.reason);
+      else if (finding !== null) addNote(draft, finding);
     }
   });
 }
@@ -382,7 +390,7 @@ export async function previewEach(
 function skipWithoutWork(drafts: readonly Draft[], { work = [], playbook }: PreviewContext): void {
   for (const draft of drafts) {
     const reason = whyItemIsLeftOut(work, playbook, draft.scope);
-    if (reason !== null) conclude(draft, 'skip', reason);
+    if (reason !== null) conclude(draft, 'skip', reason, 'work-left-out');
   }
 }
 
@@ -492,7 +500,7 @@ function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook):
   switch (finding.level) {
     case 'note':
       // Some previews only know an output.
-      if (finding.reason !== '') addOnce(draft.notes, finding.reason);
+      if (finding.reason !== '') addNote(draft, finding);
       return;
     case 'block':
       block(draft, finding);
@@ -517,9 +525,10 @@ function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook):
   }
 }
 
-function conclude(draft: Draft, action: 'skip' | 'duplicate', reason: string): void {
+function conclude(draft: Draft, action: 'skip' | 'duplicate', reason: string, cause?: Draft['skipCause']): void {
   if (draft.action === 'move') {
     draft.action = action;
+    draft.skipCause = cause;
     draft.reasons.push(reason);
   }
 }

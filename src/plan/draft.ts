@@ -5,6 +5,7 @@ import type { Answers } from '../gate/verdict.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { ItemCause } from '../plan-model/causes.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Scope } from '../playbook/model.ts';
 import type { PreviewedCall } from './forecast/predict-call.ts';
@@ -22,7 +23,10 @@ export interface Draft {
   readonly reasons: string[];
   /** The findings that block the item, each reason once. */
   readonly blocks: Finding[];
+  skipCause?: ItemCause['code'] | undefined;
   readonly notes: string[];
+  /** The positions of the notes that only repeat what the plan is for. */
+  readonly routineNotes: number[];
   /** A sentence that says where the target already has this key, or null if it does not have it. */
   there: string | null;
   /** Steps that have not been done yet for the key that is already on the target. */
@@ -51,6 +55,7 @@ export const newDraft = (scope: Scope, record: KeyRecord | null): Draft => ({
   reasons: [],
   blocks: [],
   notes: [],
+  routineNotes: [],
   there: null,
   missing: [],
   calls: [],

@@ -9,6 +9,7 @@ import type { OpenFolders } from '../gate/folder-pairs.ts';
 import { GroundsCounter, groundsInWords, hasGrounds } from '../gate/grounds.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import { Ledger } from '../ledger/ledger.ts';
+import { storedWarnings, type Warning } from '../plan-model/causes.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
@@ -210,7 +211,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...(around?.blocks ?? []),
       ...emptyPlanBlocks(playbook, { summary, each }),
     ],
-    warnings: [
+    ...storedWarnings([
       ...(override === undefined
         ? []
         : [`the operator overrides the gate for ${having('overridden')} of these keys, and says: ${override}`]),
@@ -222,7 +223,9 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...contradictions.warnings,
       ...warnings,
       ...(await roomWarnings(items, playbook)),
-      ...openDataWarnings({ playbook, inputs, items }, ledger),
+      ...openDataWarnings({ playbook, inputs, items }, ledger).map(
+        (text): Warning => ({ text, cause: { code: 'open-data' } }),
+      ),
       ...switchedOffWarnings({ each, items }, ledger),
       ...(options.fingerprint
         ? []
@@ -230,7 +233,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
             'the plan has no fingerprints: only the run will find keys that are already on the target, and keys that cannot be compared',
           ]),
       ...(pace.inWords === null ? [] : [pace.inWords]),
-    ],
+    ]),
     ...(notable.length === 0 ? {} : { notable }),
     ...(trustStatements.length === 0 ? {} : { trustStatements }),
     ...(workingKeys === undefined ? {} : { workingKeys }),

@@ -4,7 +4,7 @@ import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { COMPARISON } from '../device/built-in/built-ins.ts';
 import { isConstantSerial, isOneDevice } from '../device/serial-numbers.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { stepSentence } from '../plan-model/causes.ts';
+import { stepSentence, type Warning } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings } from './retirement/gate-findings.ts';
@@ -17,7 +17,7 @@ import { placesOf, prepareProblems } from './target/target-room.ts';
 
 export interface PlanFindings {
   readonly blocks: readonly string[];
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
 }
 
 /** Maps names to the SHA-256 of their public keys. Two names with the same key count as one approver. */
@@ -36,7 +36,7 @@ export async function planFindings(
   const canaryBlocks: string[] = [];
   const doneSteps = new Set<Step>();
   const blocks: string[] = [];
-  const warnings: string[] = [];
+  const warnings: Warning[] = [];
   const once = [...playbook.prepare, ...(playbook.canary === null ? [] : [playbook.canary]), ...playbook.finally];
   for (const step of once) {
     for (const finding of await previewOnce(step, context)) {
@@ -47,9 +47,10 @@ export async function planFindings(
       if (finding.cause === 'missing-folder' && context.migration !== undefined && 'folder' in playbook.inputs)
         continue;
       const isDecisive = finding.level === 'block' || finding.level === 'skip';
-      (!isDecisive ? warnings : step === playbook.canary ? canaryBlocks : blocks).push(
-        stepSentence(step, finding.reason),
-      );
+      const text = stepSentence(step, finding.reason);
+      if (isDecisive) (step === playbook.canary ? canaryBlocks : blocks).push(text);
+      else if (step.action !== 'report-certificates') warnings.push(text);
+      else warnings.push({ text, cause: { code: 'left-behind', objects: finding.reason } });
     }
   }
   for (const route of context.routes.filter((each) => isRouteFixed(each, context.planScope))) {

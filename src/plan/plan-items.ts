@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
+import { type ItemCause, NO_CAUSES, type Warning } from '../plan-model/causes.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
@@ -17,7 +18,7 @@ import type { Pin } from './saved/pin.ts';
 import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
-import { reasonsToSkip } from './selection/stage-files.ts';
+import { reasonsToSkip, type Skip } from './selection/stage-files.ts';
 import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
 import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
@@ -90,7 +91,7 @@ export async function planItems(
       const way = draft.calls.map(({ step }) => step.id);
       ways.set(way.join(), way);
     }
-    const count = items.push(objection === null ? item : { ...item, ...objection });
+    const count = items.push(objection === null ? item : { ...item, causes: NO_CAUSES, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);
     // Simulated devices answer without a turn of the event loop, and Ctrl-C needs one.
     if (count % PREVIEW_ITEMS === 0) await new Promise(setImmediate);
@@ -105,8 +106,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   // All candidates stay in memory until the plan is complete, so the item shares the object of its candidate.
   if (mechanism !== undefined) Object.assign(source, { mechanism });
   const index = previous === undefined ? 0 : previous.index + 1;
-  // Most keys have the same notes as the key before them, so they share that list.
-  const notes = previous !== undefined && isDeepStrictEqual(previous.notes, draft.notes) ? previous.notes : draft.notes;
+  const notes = shared(draft.notes, previous?.notes);
   const text = reasons.join('; ').replaceAll('.; ', '; ');
   const reason = action === 'block' && problem === undefined && place !== undefined ? `${place}: ${text}` : text;
   // A field that is added later would need more memory than one that is only filled in.
@@ -117,17 +117,15 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
     action,
     reason: action === 'move' ? null : onlyCopy(reason),
     notes,
+    routineNotes: notes.length === 0 ? undefined : shared(draft.routineNotes, previous?.routineNotes),
     source,
     effects: undefined,
   };
   const { gate, trust, isTrustOpen, unused, refutes, isUnproven, successor, successorType, successorName } = draft;
   const isAsked = gate !== undefined && (action === 'move' || action === 'duplicate');
-  const causes = draft.blocks.flatMap((finding) => finding.cause ?? []);
-  // No input lifts the refusal of a type, so that cause comes first.
-  const cause = causes.find((each) => each === 'refused-type') ?? causes[0];
   Object.assign(
     item,
-    action === 'block' && cause && { cause },
+    (action === 'block' || action === 'skip') && { causes: shared(causesOf(draft), previous?.causes) },
     successor && { successor },
     trust && { trust },
     isTrustOpen && { isTrustOpen },
@@ -138,9 +136,18 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   return Object.assign(item, isAsked && { gate }, refutes && { refutes }, isUnproven && { isUnproven });
 }
 
+/** Most items have the same lists as the item before them, and share them to save memory. */
+const shared = <Value>(list: readonly Value[], previous: readonly Value[] | undefined): readonly Value[] =>
+  previous !== undefined && isDeepStrictEqual(previous, list) ? previous : list;
+
+function causesOf({ blocks, skipCause }: Draft): readonly ItemCause[] {
+  if (skipCause !== undefined) return [{ code: skipCause }];
+  return blocks.flatMap(({ cause, values }) => (cause === undefined ? [] : { code: cause, ...(values && { values }) }));
+}
+
 interface Candidates {
   readonly candidates: readonly Candidate[];
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
   /** Sentences about the files that even the short form of a plan shows. */
   readonly notes?: readonly string[];
   /** The mistakes in the list of keys. */
@@ -238,17 +245,22 @@ async function fileCandidates(
   const { source, files } = await itemFiles(over, context.planScope, { onProgress, fileStates: context.fileStates });
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
-  const skipped: (string | undefined)[] = [];
+  const skipped: (Skip | undefined)[] = [];
   if (context.migration !== undefined) {
     const whySkipped = reasonsToSkip(context, list);
-    for (const file of files) skipped.push(certificates?.get(file.path)?.skip ?? (await whySkipped(file)));
+    for (const file of files) {
+      const skip = certificates?.get(file.path)?.skip;
+      skipped.push(skip === undefined ? await whySkipped(file) : { skip });
+    }
   }
   const { conversionNotes, judgeByRecord } = await import('./selection/recorded-files.ts');
   const own = files.filter((_, at) => skipped[at] === undefined);
   const notes = await conversionNotes(own, source, context);
   const named = await withNewKeys(files, context);
-  const verdicts = await inParallel(named.entries(), keysAtOnce(context.devices.values()), async ([at, file]) =>
-    skipped[at] === undefined ? await judgeByRecord(file, source, context) : { skip: skipped[at] },
+  const verdicts = await inParallel(
+    named.entries(),
+    keysAtOnce(context.devices.values()),
+    async ([at, file]) => skipped[at] ?? (await judgeByRecord(file, source, context)),
   );
   const likeOf = (path: string): JudgedCertificate => {
     const like = certificates?.get(path)?.like;

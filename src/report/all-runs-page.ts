@@ -3,7 +3,6 @@
 import { createHash } from 'node:crypto';
 import { count, time } from '../encoding/quantities.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
-import { isRoutineNote } from '../plan-model/causes.ts';
 import { isEscrow, itemName } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 import type { Overview } from '../standing/overview.ts';
@@ -78,7 +77,9 @@ function notesOf(items: readonly LatestItem[], { overview, verdicts }: PageFacts
   const [notable, routine] = [new KeyNotes(), new KeyNotes()];
   for (const { stored } of items) {
     if (stored.state !== 'migrated') continue;
-    for (const note of stored.item.notes) (isRoutineNote(note) ? routine : notable).add(itemName(stored.item), [note]);
+    const { notes, routineNotes = [] } = stored.item;
+    for (const [at, note] of notes.entries())
+      (routineNotes.includes(at) ? routine : notable).add(itemName(stored.item), [note]);
   }
   const inVerdict = new Set(verdicts.flatMap(verdictSentences));
   const knowledge = overview.knowledge.filter((sentence) => !inVerdict.has(sentence));

@@ -412,6 +412,8 @@ export interface StageDocument {
   readonly cannotBeUndone: readonly string[];
   /** The `differences` and `notes` that a terminal shows without `--verbose`. */
   readonly notable: { readonly differences: readonly string[]; readonly notes: readonly string[] };
+  /** The sentences in `notable.notes` that sum up one note about several keys, each with its parts. */
+  readonly keyNotes?: readonly { readonly sentence: string; readonly note: string; readonly count: number }[];
   /** The number of public keys in `summary.move`. */
   readonly publicKeys: number;
   /** The number of keys in `summary.move` that cannot be switched off. Absent if there are none. */
@@ -428,6 +430,8 @@ export interface StageDocument {
     readonly reason: string;
     readonly count: number;
     readonly examples: readonly string[];
+    /** Codes for programs, such as `lacks-subject`. Absent if the reason has none. */
+    readonly causes?: readonly string[] | undefined;
   }[];
   readonly skipped: StageDocument['blocked'];
   /** Only with `--items`: every item of the plan. The stage processes the items whose `action` is `move`. */
@@ -440,6 +444,8 @@ export interface StageDocument {
     })[];
   /** True if the stage needs the result of an earlier one. Only its total is known then. */
   readonly isLater?: boolean;
+  /** With `isLater`: the number of items that the stage will probably process. */
+  readonly expected?: number;
   /** The id of its run, if this command has started one. */
   readonly run?: string;
 }

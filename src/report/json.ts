@@ -56,7 +56,7 @@ export function summaryJson(summary: RunSummary): RunDocument {
       skippedBy: summary.skippedBy,
     },
     seconds: Math.round(summary.seconds * 1000) / 1000,
-    leftovers: summary.leftovers,
+    leftovers: summary.leftovers.map(({ device, object, reason }) => ({ device, object, reason })),
     complete: missedCount(summary.plan, summary.skippedBy) === 0 ? undefined : false,
   };
 }

@@ -8,7 +8,7 @@ import { capitalised } from '../encoding/wording.ts';
 import { keyKind } from '../keys/key-record.ts';
 import { differenceSentences } from '../plan/forecast/differences.ts';
 import { defaultPrefixSentences, finalSentences } from '../plan/forecast/highlights.ts';
-import { isAboutOpenData } from '../plan-model/causes.ts';
+import { splitWarnings } from '../plan-model/causes.ts';
 import { effectLines, effectsOfItem } from '../plan-model/effects.ts';
 import {
   mechanismSentences,
@@ -122,7 +122,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const will = `will ${verbsOf(head).will}`;
   const { isDeleted, text: fate } = sourceFate(head);
   const ofSource = summary.move === 0 || items[0]?.source.kind !== 'key' || fate === null ? [] : [fate];
-  const others = head.warnings.filter((warning) => !isAboutOpenData(warning));
+  const [openData, others] = splitWarnings(head, 'open-data');
   const differences = differenceSentences(head.differences).map((sentence) => `Copies differ for ${sentence}`);
   const notes = [
     ...(isDeleted ? [] : ofSource),
@@ -138,7 +138,7 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const problems = [
     ...finalSentences(head).map((sentence) => `Cannot be undone: ${sentence}`),
     ...defaultPrefixSentences(head),
-    ...head.warnings.filter(isAboutOpenData).map(asSentence),
+    ...openData.map(asSentence),
     ...(skip === 0
       ? []
       : [

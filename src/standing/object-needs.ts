@@ -106,7 +106,7 @@ function taskOfData(key: OpenKey, objection: Objection, files: Files, context: C
   const data = context.ledger.openDataOf(key.entry);
   const areInPlace = objection.file === undefined && data?.files.every(({ place }) => place === 'in-place') === true;
   if (areInPlace && data.elsewhere === null) return 'data';
-  if (lacksCutOver(objection.reason) && files.ready.length === 0) return 'cut-over';
+  if (lacksCutOver(objection.cause) && files.ready.length === 0) return 'cut-over';
   // Without a reason, the objection comes from the ledger, which has the statement and lacks the cut-over.
   if (areInPlace && objection.reason === '') return 'cut-over';
   return taskOfFiles(files, context);

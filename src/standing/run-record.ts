@@ -19,7 +19,7 @@ import { type Counts, isAlreadyThere, type Journal, type SkippedBy, type StoredI
 import type { Ownership } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
 import { isKeyRef, labelText } from '../keys/key-record.ts';
-import { HELD } from '../plan-model/causes.ts';
+import { HELD, type LeftoverCause } from '../plan-model/causes.ts';
 import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 
@@ -28,6 +28,7 @@ export interface RecordedObject {
   readonly device: string;
   readonly object: string;
   readonly reason: string;
+  readonly cause?: LeftoverCause;
 }
 
 /**
@@ -203,9 +204,9 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
       isRollback ||= entry.ending?.state === 'rolled-back';
       generation = Math.max(generation, entry.generation);
     } else if (entry.kind === 'leftover') {
-      const { device, object, reason: why } = entry;
+      const { device, object, reason: why, cause } = entry;
       if (why === null) leftovers.delete(`${device}\n${object}`);
-      else leftovers.set(`${device}\n${object}`, { device, object, reason: why });
+      else leftovers.set(`${device}\n${object}`, { device, object, reason: why, ...(cause && { cause }) });
       if (why !== null && entry.wrappingKey) wrappingKeys.push({ device, object, reason: why, ...entry.wrappingKey });
     } else if (entry.kind === 'check') {
       const { name, result, detail } = entry;
@@ -397,7 +398,7 @@ function heldObjects(journal: Journal, state: string, generation: number): Recor
       const { class: keyClass, type, id, label } = output.locator;
       const name = label === '' ? '' : ` label "${labelText(label) ?? label}"`;
       const object = `${keyClass} key (${type})${name}${id === '' ? '' : ` id ${id}`}`;
-      held.set(`${output.device}\n${object}`, { device: output.device, object, reason: HELD });
+      held.set(`${output.device}\n${object}`, { device: output.device, object, ...HELD });
     }
   }
   return [...held.values()];

@@ -1,5 +1,6 @@
 /** Reads the arguments of create-key and finds errors in them before KMS is called. */
 
+import type { BlockCause } from '../../device/kit/action.ts';
 import { isLater } from '../../device/kit/check-arguments.ts';
 import { partitionOf } from '../../encoding/aws-partitions.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -89,10 +90,7 @@ export function readCreation(kms: KmsConnection, args: CreationArguments): Creat
 }
 
 /** For the plan. Arguments that are known only during the run are not checked. */
-export function creationProblems(
-  kms: KmsConnection,
-  args: CreationArguments,
-): { readonly problems: readonly string[]; readonly notes: readonly string[] } {
+export function creationProblems(kms: KmsConnection, args: CreationArguments): Omit<Reading, 'creation'> {
   if (!isCreationKnown(args)) return { problems: [], notes: [] };
   try {
     return read(kms, args);
@@ -184,6 +182,8 @@ function isMultiRegion({ 'multi-region': wish = 'any' }: Pick<CreationArguments,
 
 interface Reading {
   readonly creation: Creation | null;
+  /** Set if one of the problems is a choice that the operator must make. */
+  readonly blockCause?: BlockCause | undefined;
   readonly problems: readonly string[];
   readonly notes: readonly string[];
 }
@@ -193,7 +193,9 @@ function read(kms: KmsConnection, args: CreationArguments): Reading {
   const notes: string[] = [];
   const { like } = args;
   const isDescribed = args.description !== undefined;
+  let blockCause: BlockCause | undefined;
   const collect = <T>(derived: Derivation<T>): T | null => {
+    blockCause ??= derived.blockCause;
     if (derived.problem !== null) problems.push(derived.problem);
     if (derived.note !== null) notes.push(derived.note);
     return derived.value;
@@ -221,5 +223,5 @@ function read(kms: KmsConnection, args: CreationArguments): Reading {
           tags,
           isMultiRegion: isMultiRegion(args),
         };
-  return { creation: problems.length === 0 ? creation : null, problems, notes };
+  return { creation: problems.length === 0 ? creation : null, problems, notes, blockCause };
 }

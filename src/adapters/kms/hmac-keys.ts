@@ -74,6 +74,7 @@ function specByLength(like: KeyRef, region: string): Derivation<ImportableSpec> 
   const length = bits === 0 ? 'unknown length' : `${bits} bits`;
   return noValue(
     `no HMAC spec follows from a secret of ${length}; name the hash that its applications use (${fitting.join(', ')}) in ${HASH_SETTINGS}`,
+    { cause: 'lacks-hash' },
   );
 }
 

@@ -6,7 +6,7 @@
 
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
 import { blockMechanism, type Finding } from '../../device/adapter.ts';
-import { block } from '../../device/kit/action.ts';
+import { type BlockCause, block } from '../../device/kit/action.ts';
 import { hasHmacType } from '../../keys/allowed-losses.ts';
 import { readHash } from '../../keys/hmac-hash.ts';
 import type { ImportParametersFields } from '../../keys/import-parameters.ts';
@@ -140,10 +140,16 @@ export interface Derivation<T> {
   readonly value: T | null;
   readonly note: string | null;
   readonly problem: string | null;
+  readonly blockCause?: BlockCause | undefined;
 }
 
 export const derive = <T>(value: T, note: string | null = null): Derivation<T> => ({ value, note, problem: null });
-export const noValue = (problem: string): Derivation<never> => ({ value: null, note: null, problem });
+export const noValue = (problem: string, blockCause?: BlockCause): Derivation<never> => ({
+  value: null,
+  note: null,
+  problem,
+  blockCause,
+});
 
 const RSA_BY_BITS: Readonly<Record<number, ImportableSpec>> = {
   2048: 'RSA_2048',
@@ -238,5 +244,8 @@ export function usageFor(
   if (first !== undefined && second === undefined) return derive(first);
   if (wish !== null && usages.includes(wish)) return derive(wish);
   const why = first === undefined ? 'the source key has no permitted use' : 'the source key has more than one use';
-  return noValue(`${why}, and a KMS key has one usage: say with usage: whether it is for ${usages.join(' or ')}`);
+  return noValue(`${why}, and a KMS key has one usage: say with usage: whether it is for ${usages.join(' or ')}`, {
+    cause: 'lacks-usage',
+    values: usages,
+  });
 }

@@ -4,8 +4,7 @@ import { dirname } from 'node:path';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { amountOf, willExpose } from '../../migration/planned-stages.ts';
-import { isWorkLeftOut, lacksSubject } from '../../plan-model/causes.ts';
+import { willExpose } from '../../migration/stage-status.ts';
 import { LATER_EFFECTS } from '../../plan-model/effects.ts';
 import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
@@ -114,7 +113,7 @@ export function stageWork(stage: StageDocument): string {
     return workingKeys === summary.move ? recorded : `${retiredAmount(stage)} will ${retiring}, and ${recorded}`;
   }
   if (retiring !== undefined) return `${retiredAmount(stage)} will ${retiring}`;
-  const amount = quantity(amountOf(stage), stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);
+  const amount = quantity(stage.expected ?? summary.move, stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);
   if (stage.stage === 'escrow') return `${amount} will be copied to the escrow device ${stage.device}`;
   return `${amount} will ${stage.will}`;
 }
@@ -123,7 +122,8 @@ const groupText = (group: StageDocument['blocked'][number], noun: string): strin
   `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`;
 
 /** The list of the open work says how to set the subject. */
-const shortReason = (reason: string): string => (lacksSubject(reason) ? 'the CSR has no subject yet' : reason);
+const shortReason = ({ reason, causes }: StageDocument['blocked'][number]): string =>
+  causes?.includes('lacks-subject') ? 'the CSR has no subject yet' : reason;
 
 /** A reason stands once, with its count. */
 function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
@@ -132,7 +132,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
     const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
     return [
       ...blocks,
-      ...blocked.map((group) => groupText({ ...group, reason: shortReason(group.reason) }, noun)),
+      ...blocked.map((group) => groupText({ ...group, reason: shortReason(group) }, noun)),
       ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
     ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
   });
@@ -142,7 +142,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
 const skippedLines = ({ stages }: MigrationDocument, styles: Styles): string[] =>
   stages.flatMap(({ skipped, noun }) =>
     skipped
-      .filter(isWorkLeftOut)
+      .filter(({ causes }) => causes?.includes('work-left-out'))
       .map((group) => `${styles.yellow('Skipped:')} ${escapeControls(groupText(group, noun))}`),
   );
 
@@ -153,17 +153,15 @@ const noteLines = (notes: readonly string[], styles: Styles): string[] =>
   [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
 
 /** Several stages can say the same about their keys, and the sentence then stands once. */
-function mergedNotes(notes: readonly string[]): readonly string[] {
-  const parts = [...new Set(notes)].map((note) => {
-    const [, amount = '', text = note] = /^([\d,]+) keys? \(.*?\): (.*)/.exec(note) ?? [];
-    return { note, text, amount: Number(amount.replaceAll(',', '')) };
-  });
-  return [...groupBy(parts, ({ text }) => text)].flatMap(([text, group]) => {
-    if (group.length === 1) return group.map(({ note }) => note);
-    return `${quantity(
-      group.reduce((sum, { amount }) => sum + amount, 0),
-      'key',
-    )}: ${text}`;
+function mergedNotes(sentences: readonly string[], stages: readonly StageDocument[]): readonly string[] {
+  const counted = stages.flatMap(({ keyNotes = [] }) => keyNotes);
+  const parts = [...new Set(sentences)].map(
+    (sentence) => counted.find((each) => each.sentence === sentence) ?? { sentence, note: sentence, count: 0 },
+  );
+  return [...groupBy(parts, ({ note }) => note)].flatMap(([note, group]) => {
+    if (group.length === 1) return group.map(({ sentence }) => sentence);
+    const keys = group.reduce((sum, each) => sum + each.count, 0);
+    return `${quantity(keys, 'key')}: ${note}`;
   });
 }
 
@@ -207,7 +205,7 @@ export async function showMigrationPlan(
     ...headLines(plan, styles, final),
     ...(work.length === 0 ? ['  There is nothing to do now.'] : work),
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
-    ...noteLines(isShort ? mergedNotes(notes) : notes, styles),
+    ...noteLines(isShort ? mergedNotes(notes, working) : notes, styles),
     ...blockLines(plan, styles),
     ...skippedLines(plan, styles),
     ...appearedLines(plan, styles),

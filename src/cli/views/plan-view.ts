@@ -17,7 +17,7 @@ import {
   notableNotes,
 } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
-import { isAboutHalves } from '../../plan-model/causes.ts';
+import { splitWarnings } from '../../plan-model/causes.ts';
 import { CANARY, effectLines, effectsOfItem } from '../../plan-model/effects.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
@@ -171,11 +171,11 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
       : [`Inputs: ${escapeControls(inputs.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(', '))}`]),
     ...stepLines('Steps to know about:', weighty, styles),
     ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
-    ...noteLines({ ...head, warnings: head.warnings.filter((warning) => !isAboutHalves(warning)) }, styles),
+    ...noteLines({ ...head, warnings: splitWarnings(head, 'public-halves')[1] }, styles),
     ...section(DIFFERENCES, notableDifferences(head), styles),
     ...counted(`Will ${will}:`, having('move')),
     ...counted('  With a new name:', renamed),
-    ...notableNotes(plan, noun).map((sentence) => `  ${escapeControls(sentence)}`),
+    ...notableNotes(plan, noun).sentences.map((sentence) => `  ${escapeControls(sentence)}`),
     ...effectLines(head.effects?.filter(({ what }) => what !== CANARY)).map((line) => `  ${escapeControls(line)}`),
     ...counted(`Not ${not}:`, having('duplicate'), generalReason),
     ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, having('skip'), generalReason),

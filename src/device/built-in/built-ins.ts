@@ -34,10 +34,6 @@ export const ROW_COLUMNS: readonly string[] = [
   'encoding',
 ];
 
-/** The reason for which the plan of a migration leaves a listed file to a later command. */
-export const AWAITS_RECIPIENT =
-  'it is a CMS message, and waits for the certificate of the successor, which will be its recipient';
-
 /** Throws if the session has not loaded the adapter, so that its absence never counts as "there are no files". */
 export function requireFiles(files: FilesAdapter | undefined): FilesAdapter {
   if (files === undefined) throw new Error('the adapter for files was asked for and not loaded');

@@ -89,6 +89,7 @@ export const markerOf = (expectation: Expectation | undefined): string | undefin
 
 export const block = (reason: string): Finding => ({ level: 'block', reason });
 export const note = (reason: string): Finding => ({ level: 'note', reason });
+export const routineNote = (reason: string): Finding => ({ level: 'note', reason, isRoutine: true });
 /** Returns a finding of level `block` for each reason that is not null. */
 export const blocks = (...reasons: readonly (string | null)[]): readonly Finding[] =>
   reasons.flatMap((reason) => (reason === null ? [] : [block(reason)]));
@@ -96,12 +97,30 @@ export const blocks = (...reasons: readonly (string | null)[]): readonly Finding
 /** In a preview, these errors concern one call only, so they block that call and not the plan. */
 const BLOCKING: readonly ErrorCode[] = ['argument-invalid', 'file-unreadable', 'file-unsafe'];
 
+export type BlockCause = Pick<Finding, 'cause' | 'values'>;
+
+/** An invalid argument, for code that serves both a preview and a call. The preview passes the cause on. */
+export class RefusedArgument extends KeyferryError {
+  readonly #blockCause: BlockCause | undefined;
+
+  constructor(message: string, blockCause?: BlockCause) {
+    super('argument-invalid', message);
+    this.#blockCause = blockCause;
+  }
+
+  /** Returns undefined for any other error. */
+  static causeOf(error: KeyferryError): BlockCause | undefined {
+    return #blockCause in error ? error.#blockCause : undefined;
+  }
+}
+
 /** Runs a part of a preview. If an error concerns only this call, returns it as a finding that blocks the call. */
 export async function blocksOnError<T>(work: () => Promise<T> | T): Promise<T | readonly Finding[]> {
   try {
     return await work();
   } catch (error) {
-    if (error instanceof KeyferryError && BLOCKING.includes(error.code)) return [block(error.message)];
+    if (error instanceof KeyferryError && BLOCKING.includes(error.code))
+      return [{ ...block(error.message), ...RefusedArgument.causeOf(error) }];
     throw error;
   }
 }

@@ -9,7 +9,7 @@ import type { KeyRef } from '../../keys/key-record.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { WITHOUT_CERTIFICATES } from '../certificate-room.ts';
 import type { ActingConnection } from './acting-device.ts';
-import { type Action, actionsOver, block, done, note } from './action.ts';
+import { type Action, actionsOver, block, done, note, routineNote } from './action.ts';
 import { EXPORT_CERTIFICATES, IMPORT_CERTIFICATES, IMPORT_PUBLIC_HALF, REPORT_CERTIFICATES } from './contracts.ts';
 
 export const certificatesInWords = ({ length }: readonly unknown[]): string =>
@@ -31,7 +31,10 @@ export function certificateFindings(data: Certificates): readonly Finding[] {
   const own = ownCertificates(data);
   const strays = certificates.filter(({ isStray }) => isStray);
   return [
-    { ...note(own.length === 0 ? '' : `has ${certificatesInWords(own)}${also}`), outputs: certificateOutputs(data) },
+    {
+      ...routineNote(own.length === 0 ? '' : `has ${certificatesInWords(own)}${also}`),
+      outputs: certificateOutputs(data),
+    },
     ...strays.map((stray) =>
       note(`the certificate of ${nameIn(stray)} has its id, but another public key, so it goes only with a copy`),
     ),

@@ -21,7 +21,7 @@ import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
 import { object, required } from '../../schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
-import { ABSENT, actionsOver, ambiguous, applied, block, done, note } from './action.ts';
+import { ABSENT, actionsOver, ambiguous, applied, block, done, note, routineNote } from './action.ts';
 import { key, permanent } from './arguments.ts';
 
 /** How the uses of a key are read and changed: through PKCS#11, or with the tool of a vendor. */
@@ -143,7 +143,7 @@ function stopUsing<Connection extends ActingConnection>(
       if (refusal !== null) return [block(refusal)];
       const derives = attributes.derive === true && !uses.includes('derive');
       return [
-        note(`${inList(planned)} will be switched off`),
+        routineNote(`${inList(planned)} will be switched off`),
         ...(isUnknown ? [note('may keep other uses, because keyferry does not know its type')] : []),
         ...(derives ? [note('can still derive keys until stop-decrypting')] : []),
       ];

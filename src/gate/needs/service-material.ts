@@ -45,5 +45,6 @@ function stillNeeded({ substitute }: KeyAtRisk, { service, run }: Import): Answe
       `after a loss or an expiry, the key on ${service} works only when the same material is imported again; ` +
       'first make an exportable copy on another HSM, with escrow in the migration or with to-hsm, ' +
       'or a backup that another HSM has tried and that the devices file names',
+    end === undefined ? undefined : { code: 'expiry', at: end },
   );
 }

@@ -53,9 +53,10 @@ export async function trust(key: KeyAtRisk): Promise<Answer> {
     return open(
       'open-trust',
       `the statement about trust was made for another key or successor; when the verifiers have the present successor, say so in other words ${placeOfStatement(key)}`,
+      { code: 'void-trust' },
     );
   const [ambiguous] = statements;
-  if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record));
+  if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record), { code: 'void-trust' });
   return open('open-trust', `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
 }
 

@@ -7,13 +7,7 @@ import { carriesKeys, type SampleResult } from '../../device/abilities.ts';
 import { readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../keys/key-record.ts';
 import { isOff } from '../../ledger/entry.ts';
-import {
-  NO_CUT_OVER,
-  NO_STATEMENT,
-  ROTATED_SINCE_CUT_OVER,
-  ROTATED_SINCE_REPLACEMENT,
-} from '../../plan-model/causes.ts';
-import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { type Copy, copiesOf, findSubstitute } from '../find-substitute.ts';
 import type { OldKey } from '../old-key.ts';
@@ -50,11 +44,11 @@ function ofReplacedKey(key: KeyAtRisk): Answer {
   const { record, entry, uses } = key.old;
   const awaitsCutOver = entry !== undefined && ledger.awaitsCutOver(entry, record.versions);
   if (!canReadData(record.class, uses))
-    return awaitsCutOver ? open('open-data', ROTATED_SINCE_REPLACEMENT) : notConcerned('cannot-decrypt');
+    return awaitsCutOver ? openData('rotated-since-replacement') : notConcerned('cannot-decrypt');
   const statement = statementFor(key);
-  if (statement === null) return open('open-data', NO_STATEMENT);
+  if (statement === null) return openData('no-statement');
   if (awaitsCutOver)
-    return open('open-data', entry.isRotatedSinceCutOver(record.versions) ? ROTATED_SINCE_CUT_OVER : NO_CUT_OVER);
+    return openData(entry.isRotatedSinceCutOver(record.versions) ? 'rotated-since-cut-over' : 'no-cut-over');
 
   // The statement is about the data that no list names, so it is worthless if a list may be missing.
   const [run] = ledger.unreadable;

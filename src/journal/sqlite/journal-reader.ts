@@ -5,6 +5,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { storedReason } from '../../plan-model/causes.ts';
+import { withItemCauses } from '../../plan-model/earlier-causes.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { SqliteDatabase, SqliteRow, SqliteStatement, SqliteValue } from '../../storage/sqlite.ts';
 import type { Entry, ItemState } from '../entry.ts';
@@ -221,7 +222,7 @@ function storedItem(run: string, row: SqliteRow): StoredItem {
   if (typeof row.line !== 'string') throw journalDamaged(run, `${name} has lost its line of the plan`);
   if (Number(row.seq) > 0 && typeof row.payload !== 'string') throw journalDamaged(run, `${name} has lost its entry`);
   const { line, payload } = row;
-  const item = parse(run, name, () => JSON.parse(line) as PlanItem);
+  const item = parse(run, name, () => withItemCauses(JSON.parse(line) as PlanItem));
   if (item.index !== row.idx) throw journalDamaged(run, `${name} has the line of another item`);
   const entry = typeof payload === 'string' ? parse(run, name, () => decodeEntry(payload)) : null;
   const hasMatchingEntry =

@@ -403,12 +403,20 @@ class Check {
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
-    const { finding, lost, unshared, file, changed, answers, isBlocked } = verdict;
+    const { finding, lost, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const reason = onlyCopy(verdict.reason);
     if (finding === 'shared-name') return { finding, reason };
     const copy = this.#keptCopy(verdict);
-    const result = { finding, reason, lost, unshared, ...(copy && { copy }), ...(changed && { changed }) };
+    const result = {
+      finding,
+      reason,
+      lost,
+      unshared,
+      ...(copy && { copy }),
+      ...(changed && { changed }),
+      ...(cause && { cause }),
+    };
     if (answers.applications?.state === 'open' && finding === 'in-use')
       return { ...result, needsNewStatement: answers.applications.needsNewStatement };
     if (isBlocked) return file === undefined ? result : { ...result, file };

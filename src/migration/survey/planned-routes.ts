@@ -3,6 +3,7 @@
  * times more memory, so nobody has to keep them.
  */
 import type { KeyRecord } from '../../keys/key-record.ts';
+import { hasCause } from '../../plan-model/causes.ts';
 import type { Plan } from '../../plan-model/model.ts';
 import type { Choice } from './survey.ts';
 
@@ -30,7 +31,7 @@ export class PlannedRoutes {
     const move: Choice = { route: 'move', ...moving };
     const movePair: Choice = { route: 'move-pair', ...moving };
     const there: Choice = { route: 'nothing', reason: `is already on ${to}`, to };
-    for (const { action, reason, source, cause } of items) {
+    for (const { action, reason, source, causes } of items) {
       if (source.kind !== 'key') continue;
       const name = nameOf(source.record);
       if (source.record.versions !== undefined) this.#oldest.set(source.record.label, name);
@@ -38,7 +39,7 @@ export class PlannedRoutes {
       const isBehindNamesake = action === 'move' && this.#routes.get(name) === there;
       if (!this.#isOpen(name) && !isBehindNamesake) continue;
       if (action === 'duplicate') this.#routes.set(name, there);
-      else if (cause === 'refused-type' && obstacle === undefined)
+      else if (hasCause({ causes }, 'refused-type') && obstacle === undefined)
         this.#routes.set(name, { route: 'decide', reason: reason ?? '', refusesType: true });
       else if (action !== 'move' || obstacle !== undefined)
         this.#routes.set(name, { route: 'decide', reason: obstacle ?? reason ?? `cannot move to ${to}` });

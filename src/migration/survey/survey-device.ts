@@ -27,6 +27,7 @@ import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/r
 import { keyRefOf } from '../../plan/selection/sources.ts';
 import { recordedSuccessor } from '../../plan/target/namesakes.ts';
 import { ownIdOf } from '../../plan/target/successor-ids.ts';
+import { hasCause } from '../../plan-model/causes.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { resolveInputs } from '../../playbook/inputs.ts';
@@ -227,10 +228,10 @@ function hasArrivals(ledger: Ledger | undefined): boolean {
 /** The inputs with which a playbook accepts all losses. */
 const LOSSES = { allow_lost: [...RESTRICTION_NAMES, HMAC_TYPE].join(','), without_certificates: 'true' } as const;
 
-const isBlockedForLoss = ({ action, source, cause }: PlanItem): boolean =>
+const isBlockedForLoss = ({ action, source, causes }: PlanItem): boolean =>
   action === 'block' &&
   source.kind === 'key' &&
-  (source.record.restrictions !== undefined || hasHmacType(source.record) || cause === 'lost-certificates');
+  (source.record.restrictions !== undefined || hasHmacType(source.record) || hasCause({ causes }, 'lost-certificates'));
 
 /** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
 async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {

@@ -5,7 +5,6 @@ import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../keys/differences.
 import { KeyNotes } from '../../keys/key-notes.ts';
 import { USAGE_ATTRIBUTES } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { isRoutineNote } from '../../plan-model/causes.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../plan-model/model.ts';
 import { fillsExistingKeys, sourceFate, workOf } from '../../plan-model/work.ts';
@@ -83,15 +82,15 @@ export const notableDifferences = ({ differences = [] }: PlanHead): readonly str
   );
 
 /** Sums up the notes about the items that move, except those that only repeat what the plan is for. */
-export function notableNotes({ items }: Plan, noun: string): readonly string[] {
+export function notableNotes({ items }: Plan, noun: string): KeyNotes {
   const summary = new KeyNotes(noun);
   for (const item of items)
     if (item.action === 'move')
       summary.add(
         itemName(item),
-        item.notes.filter((note) => !isRoutineNote(note)),
+        item.notes.filter((_, at) => !item.routineNotes?.includes(at)),
       );
-  return summary.sentences;
+  return summary;
 }
 
 type Declarations = Readonly<Record<string, { readonly description?: unknown; readonly default?: unknown } | null>>;

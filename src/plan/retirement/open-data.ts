@@ -11,7 +11,6 @@ import type { Ledger } from '../../ledger/ledger.ts';
 import { isDataDone, type OldData } from '../../ledger/listed-files.ts';
 import { statementIn } from '../../ledger/run-facts.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { OPEN_DATA } from '../../plan-model/causes.ts';
 import { statementOf } from '../../plan-model/key-list.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -59,7 +58,7 @@ const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: (data: Old
 function warning(labels: readonly string[], which: string): readonly string[] {
   if (labels.length === 0) return [];
   return [
-    `${OPEN_DATA}${count(labels.length)} ${which} (${firstNames(labels, NAMED)}); see what is open with: keyferry overview`,
+    `data may still need ${count(labels.length)} ${which} (${firstNames(labels, NAMED)}); see what is open with: keyferry overview`,
   ];
 }
 

@@ -6,7 +6,7 @@ export interface Pin {
   readonly head: PlanHead;
   readonly mayExpose: boolean;
   /** Returns null if the new plan may have the item as it is. */
-  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null;
+  objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason' | 'causes'> | null;
   /** True if the saved plan has promised this key under its old id. */
   keepsId(item: Pick<PlanItem, 'key'>): boolean;
   /** Returns the promised items of which a new plan has nothing under the same name. */

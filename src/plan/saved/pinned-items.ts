@@ -1,5 +1,6 @@
 /** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
 import { locatorName } from '../../keys/key-record.ts';
+import { SKIP_REASONS } from '../../plan-model/causes.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
@@ -8,7 +9,7 @@ import type { Step } from '../../playbook/model.ts';
 import { fileDifference, keyDifference } from './compare-inventory.ts';
 import type { Pin } from './pin.ts';
 
-export const APPEARED = 'it is new since the plan was made';
+const APPEARED = { action: 'skip', reason: SKIP_REASONS.appeared, causes: [{ code: 'appeared' }] } as const;
 
 const nameOf = ({ source }: PlanItem): string =>
   source.kind === 'key' ? locatorName(source.record.locator) : source.path;
@@ -51,18 +52,12 @@ function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {
   return saved?.source.kind === 'key' && promised.has(saved) && saved.source.newName?.id === undefined;
 }
 
-function objectionTo(
-  item: PlanItem,
-  savedItems: SavedItems,
-  steps: readonly Step[],
-): Pick<PlanItem, 'action' | 'reason'> | null {
+function objectionTo(item: PlanItem, savedItems: SavedItems, steps: readonly Step[]): ReturnType<Pin['objection']> {
   if (item.action === 'duplicate' || item.action === 'skip') return null;
   const saved = savedItems.byKey.get(item.key);
   if (saved === undefined) {
     savedItems.names ??= new Set(savedItems.all.map(nameOf));
-    return savedItems.names.has(nameOf(item))
-      ? changed('another key now has its class, type, id and label')
-      : { action: 'skip', reason: APPEARED };
+    return savedItems.names.has(nameOf(item)) ? changed('another key now has its class, type, id and label') : APPEARED;
   }
   if (item.action === 'block') return null;
   if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);

@@ -16,6 +16,7 @@ import {
   itemLine,
   pinnedDocument,
 } from '../../plan-model/digest.ts';
+import { withItemCauses, withWarningCauses } from '../../plan-model/earlier-causes.ts';
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
 import type { Json } from '../../playbook/model.ts';
 import { openRegularFile, readNamedFile, textFrom } from '../../storage/read-file.ts';
@@ -94,7 +95,7 @@ export function withLinesOf<Result>(path: string, read: (lines: Lines) => Result
   try {
     return read(lines);
   } catch (error) {
-    throw fileError(error, `cannot read the plan ${path}`);
+    throw fileError(error, `cannot read the plan ${path}`, MAKE_A_PLAN);
   } finally {
     lines.return();
   }
@@ -106,7 +107,7 @@ export function readPlan(lines: Lines, path: string): Plan {
   if (first.done === true) throw new KeyferryError('plan-format', `${path} is empty, so it is not a plan`);
   const head = parseHead(first.value.text, path);
   checkHead(head, path);
-  return { head, items: readItems(lines, head, path) };
+  return { head: withWarningCauses(head), items: readItems(lines, head, path) };
 }
 
 function readItems(lines: Lines, head: PlanHead, path: string): PlanItem[] {
@@ -145,7 +146,7 @@ function parseItem(line: Line, index: number, path: string, previous: PlanItem |
       typeof item.source === 'object' &&
       item.source !== null
     )
-      return compactItem({ ...item }, previous);
+      return compactItem(withItemCauses({ ...item }), previous);
   } catch (error) {
     if (!(error instanceof SyntaxError) && !(error instanceof TypeError)) {
       throw error;
@@ -208,13 +209,13 @@ function* linesOf(path: string): Generator<Line, void, undefined> {
 const lineText = (bytes: Uint8Array): string => new TextDecoder().decode(bytes).trim();
 
 /** Turns an error of the file system into a KeyferryError. Returns any other error unchanged. */
-function fileError(cause: unknown, what: string): unknown {
+function fileError(cause: unknown, what: string, hintIfMissing?: string): unknown {
   if (!(cause instanceof Error) || !('syscall' in cause)) {
     return cause;
   }
   const name = String((cause as NodeJS.ErrnoException).code ?? 'unknown');
   const code = name === 'ENOSPC' || name === 'EDQUOT' ? 'disk-full' : 'file-unreadable';
-  const hint = name === 'ENOENT' && what.startsWith('cannot read') ? MAKE_A_PLAN : undefined;
+  const hint = name === 'ENOENT' ? hintIfMissing : undefined;
   return new KeyferryError(code, `${what}: ${name}`, { native: { name }, cause, hint });
 }
 

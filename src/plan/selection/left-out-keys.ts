@@ -6,6 +6,7 @@ import { count } from '../../encoding/quantities.ts';
 import { quoted } from '../../encoding/shell-word.ts';
 import { firstNames, namesAndMore } from '../../encoding/wording.ts';
 import { shownName } from '../../keys/key-record.ts';
+import type { Warning } from '../../plan-model/causes.ts';
 import type { Expression, Playbook, Scope } from '../../playbook/model.ts';
 import { losesKeys } from '../plan-findings.ts';
 import { keyScope, type OverKeys, type SourceKey } from './sources.ts';
@@ -19,7 +20,7 @@ interface KeyChoice {
   readonly inputs: Scope['inputs'];
 }
 
-export function leftOutWarnings(choice: KeyChoice): readonly string[] {
+export function leftOutWarnings(choice: KeyChoice): readonly Warning[] {
   const { device, keys } = choice;
   const chosen = keys.filter(({ isChosen }) => isChosen);
   const leftOut = keys.length - chosen.length;
@@ -34,7 +35,9 @@ export function leftOutWarnings(choice: KeyChoice): readonly string[] {
       : `the playbook leaves out ${count(leftOut)} of ${total} ${nouns} on ${device}`;
   if (choice.over.isObjects) return [fact, ...unclear];
   const labels = chosen.length === 0 ? otherLabels(choice) : '';
-  return [fact + publicHalves(keys, leftOut) + nearMisses(choice) + labels, ...unclear];
+  const halves = countPublicHalves(keys);
+  const text = fact + halvesInWords(halves, leftOut) + nearMisses(choice) + labels;
+  return [halves === leftOut ? { text, cause: { code: 'public-halves' } } : text, ...unclear];
 }
 
 /** An empty selection shows no absence, because `where` can have further conditions. */
@@ -70,15 +73,18 @@ export function unselectedWarnings(listed: readonly SourceKey[], device: string,
 }
 
 /** Public keys of selected pairs are no loss, because their private keys contain them. */
-function publicHalves(keys: readonly SourceKey[], leftOut: number): string {
+function countPublicHalves(keys: readonly SourceKey[]): number {
   const pairs = new Set(
     keys.flatMap(({ isChosen, record }) => (isChosen && record.class === 'private' ? record.id : [])),
   );
-  const halves = keys.filter(({ isChosen, record }) => !isChosen && record.class === 'public' && pairs.has(record.id));
-  if (halves.length === 0) return '';
+  return keys.filter(({ isChosen, record }) => !isChosen && record.class === 'public' && pairs.has(record.id)).length;
+}
+
+function halvesInWords(halves: number, leftOut: number): string {
+  if (halves === 0) return '';
   if (leftOut === 1) return '; it is the public key of a selected pair';
-  const many = halves.length === leftOut ? 'all' : count(halves.length);
-  return `; ${many} of them ${halves.length === 1 ? 'is the public key' : 'are public keys'} of selected pairs`;
+  const many = halves === leftOut ? 'all' : count(halves);
+  return `; ${many} of them ${halves === 1 ? 'is the public key' : 'are public keys'} of selected pairs`;
 }
 
 /**

@@ -3,7 +3,7 @@
  * steps cannot do this, because they know neither the manifest nor the migration.
  */
 
-import { AWAITS_RECIPIENT, requireFiles } from '../../device/built-in/built-ins.ts';
+import { requireFiles } from '../../device/built-in/built-ins.ts';
 import {
   earlierRecords,
   FINISHED,
@@ -16,6 +16,7 @@ import type { FileHistory, FileStates } from '../../device/built-in/file-states.
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Locator } from '../../keys/key-record.ts';
+import { skipFor } from '../../plan-model/causes.ts';
 import { migrationOf } from '../../plan-model/model.ts';
 import { refOn } from '../../proof/material.ts';
 import type { Candidate } from '../decide-items.ts';
@@ -23,7 +24,7 @@ import { templateReferences } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 
 /** An empty verdict leaves the file to the steps. */
-export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'done'>;
+export type FileVerdict = Pick<Candidate, 'problem' | 'skip' | 'skipCause' | 'done'>;
 
 export async function judgeByRecord(file: SourceFile, manifest: string, context: PreviewContext): Promise<FileVerdict> {
   try {
@@ -167,7 +168,7 @@ async function judgeConversion(file: SourceFile, manifest: string, context: Prev
   if (!known.has(key)) known.set(key, uncertifiedSuccessor(key, context));
   const [successor, newKey] = [await known.get(key), row.values.new_key];
   const isAwaited = successor !== undefined && (newKey === undefined || isNameOf(newKey, { key: successor }));
-  return isAwaited ? { skip: AWAITS_RECIPIENT } : {};
+  return isAwaited ? skipFor('awaits-recipient') : {};
 }
 
 /** Thousands of messages name the same few keys. */

@@ -2,14 +2,16 @@
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
 import { idAndLabelIn } from '../../keys/key-record.ts';
+import { skipFor } from '../../plan-model/causes.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
+import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 
 /** A file with such a name is meant to be a certificate, so the plan blocks it if it is none. */
 const CERTIFICATE_NAME = /\.(pem|crt|cer|der|p7b)$/i;
 
-export const NO_CERTIFICATE = 'it has no readable certificate';
+export type Skip = Pick<Candidate, 'skip' | 'skipCause'>;
 
 function mayBeCertificate(path: string): boolean {
   try {
@@ -31,19 +33,20 @@ function mayBeCertificate(path: string): boolean {
 export function reasonsToSkip(
   { playbook, gate, devices }: PreviewContext,
   list: KeyList | undefined,
-): (file: SourceFile) => Promise<string | undefined> {
+): (file: SourceFile) => Promise<Skip | undefined> {
   const establishes = (fact: string): boolean => playbook.each.some(({ spec }) => spec.establishes === fact);
   const [isCertifying, isConverting] = [establishes('certificate'), establishes('result')];
   const names = list !== undefined && 'found' in list ? [...list.found.keys()] : null;
   const forms = names && new Set(names.flatMap((name) => formsOfKey(idAndLabelIn(name))));
   return async ({ path, row }) => {
-    if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : NO_CERTIFICATE;
+    if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : skipFor('no-certificate');
     const key = row?.values.key;
     if (key === undefined) return undefined;
-    if (forms !== null && !formsOfName(key).some((form) => forms.has(form))) return 'its key is not in this wave';
+    if (forms !== null && !formsOfName(key).some((form) => forms.has(form)))
+      return { skip: 'its key is not in this wave' };
     // An earlier wave can be destroyed while a later one still has files. The cut-over still proves these files.
     const isInPlace = isConverting && devices.has('source') && gate?.ledger.files.placeOf(path) === 'in-place';
     const isFinished = isInPlace && (await gate.keysNamed('source', key)).length === 0;
-    return isFinished ? 'it is in its place, and its old key no longer exists' : undefined;
+    return isFinished ? { skip: 'it is in its place, and its old key no longer exists' } : undefined;
   };
 }

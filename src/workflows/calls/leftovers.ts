@@ -5,7 +5,7 @@ import type { LeftWrappingKey } from '../../journal/entry.ts';
 import type { Journal } from '../../journal/journal.ts';
 import { isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
 import { OBJECT_NOUNS } from '../../keys/other-object.ts';
-import { endingReason, isEnding } from '../../plan-model/causes.ts';
+import { endingReason, isEnding, type LeftoverCause } from '../../plan-model/causes.ts';
 import type { Step } from '../../playbook/model.ts';
 
 export interface Leftover {
@@ -13,6 +13,7 @@ export interface Leftover {
   /** Describes the object so that an operator can find it: class, type, label, id. */
   readonly object: string;
   readonly reason: string;
+  readonly cause?: LeftoverCause;
 }
 
 /** The name under which a clean-up step that has failed is listed. */
@@ -26,17 +27,22 @@ export class LeftoverList {
     this.#journal = journal;
     for (const { entry } of journal.entries({ kinds: ['leftover'] })) {
       if (entry.kind !== 'leftover') continue;
-      const { device, object, reason } = entry;
+      const { device, object, reason, cause } = entry;
       if (reason === null) this.#all.delete(`${device} ${object}`);
-      else this.#all.set(`${device} ${object}`, { device, object, reason });
+      else this.#all.set(`${device} ${object}`, { device, object, reason, ...(cause && { cause }) });
     }
   }
 
   add(device: string, object: string, reason: string, wrappingKey?: LeftWrappingKey): void {
+    this.#add({ device, object, reason }, wrappingKey);
+  }
+
+  #add(leftover: Leftover, wrappingKey?: LeftWrappingKey): void {
+    const { device, object, reason, cause = null } = leftover;
     const name = `${device} ${object}`;
     if (this.#all.has(name)) return;
-    this.#all.set(name, { device, object, reason });
-    this.#journal.note({ kind: 'leftover', device, object, reason, ...(wrappingKey && { wrappingKey }) });
+    this.#all.set(name, leftover);
+    this.#journal.note({ kind: 'leftover', device, object, reason, cause, ...(wrappingKey && { wrappingKey }) });
   }
 
   /** Lists the key of a deletion with these outputs, if the device ends it only later. That is no failure. */
@@ -45,7 +51,7 @@ export class LeftoverList {
     if (remains === undefined) return;
     const object = describeObject(remains.key);
     this.remove(device, object);
-    this.add(device, object, endingReason(remains.fate));
+    this.#add({ device, object, reason: endingReason(remains.fate), cause: 'ending' });
   }
 
   /** Call this when a deletion has succeeded after all, for example in a second rollback. */
@@ -56,7 +62,7 @@ export class LeftoverList {
   }
 
   list(): Leftover[] {
-    return [...this.#all.values()].map(({ device, object, reason }) => ({ device, object, reason }));
+    return [...this.#all.values()];
   }
 }
 

@@ -50,8 +50,8 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
   const { state, seconds, error } = outcome;
   // Without its journal, a run can be neither resumed nor cancelled.
   const isLost = error?.code === 'journal-damaged';
-  const reason = isLost ? 'created by this run, which has lost its journal; delete it by hand' : HELD;
-  const shared = outcome.sharedObjects.map(({ device, object }) => ({ device, object, reason }));
+  const why = isLost ? { reason: 'created by this run, which has lost its journal; delete it by hand' } : HELD;
+  const shared = outcome.sharedObjects.map(({ device, object }) => ({ device, object, ...why }));
   const isOnlyInterrupted = run.stop.isInterrupted && error === null && state !== 'done';
   return {
     run: run.id,

@@ -25,8 +25,8 @@ test('a routine note is left out, unless it carries a warning', () => {
   const successor = 'gets a successor: rsa with 2048 bits, with new material';
   const warning = `${successor}; only the old key can decrypt data that was encrypted for it`;
   const items = [
-    aPlanItem(0, aRecord('a'), { notes: [successor, 'has 1 certificate'] }),
+    aPlanItem(0, aRecord('a'), { notes: [successor, 'has 1 certificate'], routineNotes: [0, 1] }),
     aPlanItem(1, aRecord('b'), { notes: [warning] }),
   ];
-  expect(notableNotes({ head: aPlanHead({}), items }, 'key')).toEqual([`1 key (b): ${warning}.`]);
+  expect(notableNotes({ head: aPlanHead({}), items }, 'key').sentences).toEqual([`1 key (b): ${warning}.`]);
 });

@@ -47,7 +47,7 @@ describe('readRunRecord', () => {
     expect(record).toMatchObject({ state: 'paused', reason, isOwned: false });
     expect(report).toMatchObject({ state: 'paused', reason });
     expect(unknown).toMatchObject({ state: 'moving', isOwned: false, isOutdated: true, sessions: [{ lostAt: null }] });
-    expect(record.held).toEqual([
+    expect(record.held).toMatchObject([
       {
         device: 'target',
         object: 'secret key (aes) label "wrap" id 0a',

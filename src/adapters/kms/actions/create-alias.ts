@@ -1,7 +1,7 @@
 /** create-alias: creates an alias for a KMS key. An alias that exists is not changed; point-alias can move it. */
 
 import type { ActionResult } from '../../../device/adapter.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { ABSENT, ambiguous, applied, block, done, routineNote } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { creates } from '../../../device/kit/predictions.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
@@ -42,7 +42,7 @@ export const createAlias = kmsAction({
     if (alias === undefined) return [];
     const target = await aliasTarget(kms, alias);
     if (target === null)
-      return [...newAliasProblems(alias), key === undefined ? note(`gets ${alias}`) : missingAlias(alias)];
+      return [...newAliasProblems(alias), key === undefined ? routineNote(`gets ${alias}`) : missingAlias(alias)];
     return key?.locator.id === target.KeyId
       ? [aliasInPlace(alias)]
       : [block(`${alias} exists and points to the key ${target.KeyId}`)];

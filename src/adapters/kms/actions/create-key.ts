@@ -6,7 +6,7 @@
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
-import { applied, block, done, note } from '../../../device/kit/action.ts';
+import { applied, block, done, note, routineNote } from '../../../device/kit/action.ts';
 import { creates } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelHex } from '../../../keys/key-record.ts';
@@ -149,12 +149,14 @@ async function previewOne(kms: KmsConnection, given: CreationArguments): Promise
   const isHmac = given.like !== undefined && isHmacSource(given.like) && isCreationKnown(given);
   const hmacCopies = isHmac ? await copiesOf(kms, given) : undefined;
   const args = hmacCopies === undefined ? given : withHashOf(hmacCopies[0]?.metadata, given);
-  const { problems, notes } = creationProblems(kms, args);
-  if (problems.length > 0) return [...problems.map(block), ...notes.map(note)];
+  const { problems, notes, blockCause } = creationProblems(kms, args);
+  if (problems.length > 0)
+    return [...problems.map((problem) => ({ ...block(problem), ...blockCause })), ...notes.map(note)];
   const copies = hmacCopies ?? (await copiesOf(kms, args));
   const alias = copies.length > 0 ? undefined : args.alias;
   const target = alias === undefined ? null : await aliasTarget(kms, alias);
-  const newAlias = alias !== undefined && target === null ? [...newAliasProblems(alias), note(`gets ${alias}`)] : [];
+  const newAlias =
+    alias !== undefined && target === null ? [...newAliasProblems(alias), routineNote(`gets ${alias}`)] : [];
   const conflict = target === null ? [] : [block(`${alias} exists and points to the key ${target.KeyId}`)];
   return [...notes.map(note), ...(await copyFindings(kms, args, copies)), ...newAlias, ...conflict];
 }

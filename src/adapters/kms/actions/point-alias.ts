@@ -5,7 +5,7 @@
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult } from '../../../device/adapter.ts';
-import { ABSENT, ambiguous, applied, block, done, markerOf, note } from '../../../device/kit/action.ts';
+import { ABSENT, ambiguous, applied, block, done, markerOf, note, routineNote } from '../../../device/kit/action.ts';
 import { key, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
@@ -109,7 +109,7 @@ export const pointAlias = kmsAction({
       const target = await aliasTarget(kms, alias);
       const change = key === undefined ? [] : [missingAlias(alias)];
       if (target === null)
-        return [...newAliasProblems(alias), ...(key === undefined ? [note(`gets ${alias}`)] : change)];
+        return [...newAliasProblems(alias), ...(key === undefined ? [routineNote(`gets ${alias}`)] : change)];
       if (key?.locator.id === target.KeyId) return [aliasInPlace(alias)];
       const isOpen = isLater(args, 'previous-key') || isLater(args, 'replace');
       const why = isOpen ? null : await objection(kms, args, target);

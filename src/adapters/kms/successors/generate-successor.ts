@@ -6,7 +6,7 @@
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionCall, Finding, Outputs } from '../../../device/adapter.ts';
-import { applied, block, blocksOnError, done, note } from '../../../device/kit/action.ts';
+import { applied, block, blocksOnError, done, note, RefusedArgument } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
 import { GENERATE_SUCCESSOR, GENERATE_SUCCESSOR_PAIR } from '../../../device/kit/successor-contract.ts';
 import {
@@ -17,7 +17,7 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { afterChange, KeyferryError } from '../../../errors/keyferry-error.ts';
+import { afterChange } from '../../../errors/keyferry-error.ts';
 import { hasHmacType } from '../../../keys/allowed-losses.ts';
 import { type KeyRef, labelText, renamed } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
@@ -63,15 +63,14 @@ interface Successor extends SuccessorSpec {
 
 /** Throws `argument-invalid` if the key gets no successor. An `existing` one settles a doubt about usage or hash. */
 function successorOf(kms: KmsConnection, args: Args, wanted: Described | string, existing?: KeyMetadata): Successor {
-  const refusal = (why: string): KeyferryError => new KeyferryError('argument-invalid', why);
-  if (typeof wanted === 'string') throw refusal(wanted);
+  if (typeof wanted === 'string') throw new RefusedArgument(wanted);
   const { like, 'usage-if-unclear': asked = 'none', 'hmac-hash': hash, ...rights } = withHashOf(existing, args);
   const wish = asked === 'none' ? (KEY_USAGES.find((usage) => usage === existing?.KeyUsage) ?? null) : asked;
-  const { value, note: remark, problem } = successorSpec(wanted, like, { region: kms.region, wish, hash });
-  if (value === null) throw refusal(problem ?? '');
+  const { value, note: remark, problem, blockCause } = successorSpec(wanted, like, { region: kms.region, wish, hash });
+  if (value === null) throw new RefusedArgument(problem ?? '', blockCause);
   const request = { ...rights, spec: value.spec, usage: value.usage, label: labelText(labelFor(args)) ?? '' };
   const { problems, notes } = creationProblems(kms, request);
-  if (problems.length > 0) throw refusal(problems.join('; '));
+  if (problems.length > 0) throw new RefusedArgument(problems.join('; '));
   const creation = { ...readCreation(kms, request), origin: 'AWS_KMS' } as const;
   return { ...value, creation, notes: remark === null ? notes : [remark, ...notes] };
 }

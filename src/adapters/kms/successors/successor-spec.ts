@@ -86,8 +86,8 @@ export function successorSpec(
   } = hmacSpecOfSuccessor({ like: old, 'hmac-hash': hash }) ?? specFor(wanted, region);
   if (spec === null) return noValue(problem ?? '');
   const record = old.record && { ...old.record, attributes: wanted.attributes };
-  const { value: usage, problem: doubt } = usageFor(spec, { ...old, ...(record && { record }) }, wish);
-  if (usage === null) return noValue(doubt ?? '');
+  const { value: usage, problem: doubt, blockCause } = usageFor(spec, { ...old, ...(record && { record }) }, wish);
+  if (usage === null) return noValue(doubt ?? '', blockCause);
   const attributes = attributesOf({ KeyId: '', Origin: 'AWS_KMS', KeySpec: spec, KeyUsage: usage });
   const uses = usesIn(wanted.attributes, POSSIBLE_USES[wanted.type]);
   if (!uses.some((use) => attributes[NEAREST_USE[use] ?? use] === true))

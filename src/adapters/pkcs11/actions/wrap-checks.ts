@@ -9,7 +9,7 @@ import { payloadSize, sizeInWords } from '../../../keys/payload-size.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
-import { UNTRUSTED, whyStaying } from '../objects/key-record.ts';
+import { whyStaying } from '../objects/key-record.ts';
 import { curveVerdict, privateKeyVerdict, untestedKwp } from '../probes/private-key-probe.ts';
 import type { Token } from '../token.ts';
 
@@ -55,7 +55,9 @@ export async function wrapRefusal(
 async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts | null): Promise<Refusal | null> {
   const reason = await whyStaying(token, payload, wrapping?.attributes.trusted === true);
   if (reason === null) return null;
-  return { code: reason === UNTRUSTED ? 'key-not-permitted' : 'key-not-extractable', reason };
+  const { extractable, wrapWithTrusted } = payload.attributes;
+  const isUntrusted = extractable === true && wrapWithTrusted === true && wrapping?.attributes.trusted !== true;
+  return { code: isUntrusted ? 'key-not-permitted' : 'key-not-extractable', reason };
 }
 
 /**

@@ -25,7 +25,7 @@ export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string
       ? 'the device does not report it as extractable'
       : 'not extractable';
   }
-  if (facts.attributes.wrapWithTrusted === true && !hasTrustedKey) return UNTRUSTED;
+  if (facts.attributes.wrapWithTrusted === true && !hasTrustedKey) return 'only a trusted wrapping key may wrap it';
   return facts.type === 'other' ? whyUnmovable(facts.algorithm) : null;
 }
 
@@ -33,8 +33,6 @@ export function whyNotExportable(facts: KeyFacts, hasTrustedKey = false): string
 export async function whyStaying(token: Token, facts: KeyFacts, hasTrustedKey: boolean): Promise<string | null> {
   return whyNotExportable(facts, hasTrustedKey) ?? (facts.class === 'private' ? await privateKeyPolicy(token) : null);
 }
-
-export const UNTRUSTED = 'only a trusted wrapping key may wrap it';
 
 const TRUSTED_WRAPPER = [boolAttribute(CKA.TRUSTED, true), boolAttribute(CKA.WRAP, true)];
 const TRUSTED_KEYS = new WeakMap<Token, { readonly version: number; readonly isThere: Promise<boolean> }>();

@@ -16,7 +16,7 @@ import { CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
 import type { LastingArgsOf } from '../../../schema/shape.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { isConstantSerial } from '../../serial-numbers.ts';
-import { block, note } from '../action.ts';
+import { block, note, routineNote } from '../action.ts';
 import type { GENERATE_SUCCESSOR, GENERATE_SUCCESSOR_PAIR } from '../successor-contract.ts';
 
 export type SecretArgs = LastingArgsOf<typeof GENERATE_SUCCESSOR.input>;
@@ -117,8 +117,8 @@ export const kindOf = ({ type, bits, algorithm }: Kind): string => `${algorithm 
 export function successorNote(successor: Described): Finding {
   const { type, attributes } = successor;
   const isForData = type === 'rsa' && (attributes.decrypt === true || attributes.unwrap === true);
-  const warning = isForData ? '; only the old key can decrypt data that was encrypted for it' : '';
-  return note(`gets a successor: ${kindOf(successor)}, with new material${warning}`);
+  const fact = `gets a successor: ${kindOf(successor)}, with new material`;
+  return isForData ? note(`${fact}; only the old key can decrypt data that was encrypted for it`) : routineNote(fact);
 }
 
 export const RENAME =

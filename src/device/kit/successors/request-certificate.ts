@@ -29,7 +29,17 @@ import { nameProblem } from '../../../storage/write-file.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
-import { ABSENT, type Action, actionsOver, applied, block, done, note } from '../action.ts';
+import {
+  ABSENT,
+  type Action,
+  actionsOver,
+  applied,
+  block,
+  done,
+  note,
+  RefusedArgument,
+  routineNote,
+} from '../action.ts';
 import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
 import { isSame, PublicFiles } from './public-file.ts';
 
@@ -71,7 +81,7 @@ function wholeIdentity(
 ): RequestedIdentity {
   const old = certificates === undefined ? undefined : newest(certificates);
   if (old !== undefined) return identityOf(old.der);
-  if (subject.trim() === '') throw new KeyferryError('argument-invalid', NO_SUBJECT);
+  if (subject.trim() === '') throw new RefusedArgument(NO_SUBJECT, { cause: 'lacks-subject' });
   const isRsa = key !== undefined && publicKeyOf(key.spki).asymmetricKeyType === 'rsa';
   return identityFromText({
     subject,
@@ -144,16 +154,16 @@ const LAST_PURPOSES =
   'its CSR keeps its purposes, because csr_without names all of them, and a certificate without any allows every purpose; if you want that, name extendedKeyUsage';
 
 function notesAbout(old: Certificate, { omitted, keepsPurposes }: Omission<unknown>): readonly Finding[] {
-  const notes = [
+  const content =
     omitted.length === 0
-      ? `its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`
-      : `its CSR leaves out ${omitted.join(', ')}, as csr_without says`,
-  ];
+      ? routineNote(`its CSR has the same subject, names and uses as the certificate of ${nameIn(old)}`)
+      : note(`its CSR leaves out ${omitted.join(', ')}, as csr_without says`);
+  const notes: string[] = [];
   if (keepsPurposes) notes.push(LAST_PURPOSES);
   const leftOut = leftOutExtensions(certificateFields(old.der).extensions);
   if (leftOut.length > 0)
     notes.push(`its CSR leaves out these extensions, so ask your CA for those that you need: ${leftOut.join(', ')}`);
-  return notes.map(note);
+  return [content, ...notes.map(note)];
 }
 
 function furtherCertificates({ certificates }: Partial<Args>): readonly Finding[] {

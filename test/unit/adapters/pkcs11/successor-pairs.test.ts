@@ -146,7 +146,7 @@ describe(ACTION, () => {
       const like = oldKey({ type: 'rsa', bits: 2048, attributes: { sign: true, decrypt: true } });
       const reason = expect.stringMatching(/only the old key can decrypt data that was encrypted for it$/);
       expect(await findingsOn(device, like)).toEqual([{ level: 'note', reason }]);
-      expect(await findingsOn(device, oldKey())).toEqual([
+      expect(await findingsOn(device, oldKey())).toMatchObject([
         { level: 'note', reason: expect.stringMatching(/material$/) },
       ]);
     }));
