@@ -16,7 +16,7 @@ export const HASH_SETTINGS = 'the input hmac_hash, or the column hmac-hash of a 
 export function readHash(text: unknown): string | undefined {
   if (typeof text !== 'string') return undefined;
   const plain = text.toLowerCase().replaceAll(/[\s_\p{Pd}]/gu, '');
-  const [, bits] = /^(?:hs|hmac|sha2?|hmacsha2?)(1|224|256|384|512)$/.exec(plain) ?? [];
+  const [, bits] = /^(?:ck[km])?(?:hs|hmac|sha2?|hmacsha2?)(1|224|256|384|512)(?:hmac)?$/.exec(plain) ?? [];
   return bits === undefined ? undefined : `sha${bits}`;
 }
 

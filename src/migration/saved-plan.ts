@@ -11,6 +11,7 @@ import { readMigrationPlan } from '../plan/saved/migration-plan-file.ts';
 import type { Pin } from '../plan/saved/pin.ts';
 import { pinOf } from '../plan/saved/pinned-items.ts';
 import { isInWave, readKeyList } from '../plan/selection/read-key-list.ts';
+import { readClass } from '../plan/selection/vendor-spellings.ts';
 import { hasCause, SKIP_REASONS } from '../plan-model/causes.ts';
 import {
   isTrustColumn,
@@ -127,7 +128,8 @@ export class SavedPlan {
   /** The place of a row does not matter, so that people can sort the list. */
   #changedRows(rows: readonly KeyRow[]): readonly string[] {
     const { head, rows: planned } = this.#plan;
-    const idOf = (row: KeyRow): string => JSON.stringify([row.name, row.label, row.id, row.class]);
+    // Releases up to 0.5.0 have saved a class as the list spelled it.
+    const idOf = (row: KeyRow): string => JSON.stringify([row.name, row.label, row.id, readClass(row.class ?? '')]);
     const nameOf = ({ name, label, id }: KeyRow): string => label ?? name ?? `id ${id}`;
     const today = new Map(rows.map((row) => [idOf(row), row]));
     const changes = planned.flatMap((was) => {

@@ -19,6 +19,7 @@ import {
 import type { Playbook } from '../../playbook/model.ts';
 import { nearest } from '../../schema/nearest.ts';
 import { isInWave } from './read-key-list.ts';
+import { LISTED_CLASSES } from './vendor-spellings.ts';
 
 /** A list with thousands of wrong rows has one cause, which the first rows show. */
 const MAX_PROBLEMS = 10;
@@ -196,7 +197,8 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
   return (key) => {
     const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
     const forms = [formsOfKey(key).join(), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
-    const [row] = forms.flatMap((form) => rows.get(`${key.class}/${form}`) ?? rows.get(`/${form}`) ?? []);
+    const listedClass = key.class === 'public-key' ? 'public' : key.class;
+    const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];
   };
 }
@@ -221,6 +223,8 @@ const inWords = ({ name, label = name, id }: KeyRow): string =>
   [label === undefined ? '' : `"${label}"`, id === undefined ? '' : `id ${id}`].filter(Boolean).join(' with ');
 
 function noMatch(row: KeyRow, keys: readonly Locator[], device: string): string {
+  if (row.class !== undefined && !LISTED_CLASSES.includes(row.class))
+    return `keyferry knows no class ${row.class}; write one of these, or empty the cell: ${LISTED_CLASSES.join(', ')}`;
   const fact = `${device} has no ${row.class === undefined ? '' : `${row.class} `}key ${inWords(row)}`;
   const withoutZeros = (text: string): string => text.replace(/^0+/, '');
   const label = row.label ?? row.name;

@@ -30,6 +30,7 @@ import {
   type TableRow,
 } from '../../storage/table.ts';
 import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
+import { plainTitle, readClass } from './vendor-spellings.ts';
 
 /** Enough for 100,000 keys with many columns. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -48,9 +49,11 @@ const TITLES = {
 } as const;
 type Columns = Readonly<Record<keyof typeof TITLES, number>>;
 
-const URI_CLASSES: Readonly<Record<string, string>> = { 'secret-key': 'secret', cert: 'certificate' };
+/** Beside a column with one of keyferry's titles, a title such as `object id` belongs to a column of the user. */
+const columnsIn = (titles: readonly string[]): Columns | null =>
+  columnsNamed(titles) ?? columnsNamed(titles.map(plainTitle));
 
-function columnsIn(titles: readonly string[]): Columns | null {
+function columnsNamed(titles: readonly string[]): Columns | null {
   const columns = Object.fromEntries(
     Object.entries(TITLES).map(([name, names]) => [name, columnOf(titles, names)]),
   ) as Columns;
@@ -199,7 +202,8 @@ function rowsOf(
   const AS_TEXT = 'format the column as text, and type the value again';
   const idIn = (cell: TableCell | undefined): string | undefined => {
     if (cell === undefined) return undefined;
-    const id = hexDigits(cell.text)?.toLowerCase();
+    // A PKCS#11 URI has a percent sign in front of each byte.
+    const id = hexDigits(cell.text.replaceAll(/%(?=[\da-f]{2})/gi, ''))?.toLowerCase();
     const isNumber = cell.storedAs !== undefined || (!id && /^\d+([.,]\d+)?(e[+-]?\d+)?$/i.test(cell.text));
     if (isNumber)
       return refuse(
@@ -228,7 +232,9 @@ function rowsOf(
     const place = `${basename(file)}:${first.line}`;
     const cell = (name: keyof Columns): TableCell | undefined => {
       const found = columns === null ? (name === 'label' ? first : undefined) : cells[columns[name]];
-      return found?.text === '' ? undefined : found;
+      // cloudhsm-cli prints an empty id as 0x.
+      const isEmpty = found?.text === '' || ((name === 'id' || name === 'newId') && found?.text === '0x');
+      return isEmpty ? undefined : found;
     };
     const [label, newLabel, newId] = [labelIn(cell('label')), labelIn(cell('newLabel')), idIn(cell('newId'))];
     const uri = label !== undefined && isPkcs11Uri(label) ? parsePkcs11Uri(label) : undefined;
@@ -251,12 +257,12 @@ function rowsOf(
       ? {
           label: path.object,
           id: path.id && Buffer.from(path.id).toString('hex'),
-          class: URI_CLASSES[path.type ?? ''] ?? path.type,
+          class: path.type && readClass(path.type),
         }
       : {
           [columns === null ? 'name' : 'label']: label,
           id: idIn(cell('id')),
-          class: cell('class')?.text.toLowerCase(),
+          class: readClass(cell('class')?.text ?? '') || undefined,
         };
     return [
       {
