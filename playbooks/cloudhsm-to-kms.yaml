@@ -130,7 +130,8 @@ each:
   # is true.
   - do: account.point-alias
     with:
-      alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      alias: "${{ inputs.alias_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
       key: "${{ steps.imported.key }}"
       like: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"

@@ -53,7 +53,8 @@ each:
   - id: kms_key
     do: account.find-key
     with:
-      alias: "${{ inputs.alias_prefix + key.plain_label.substring(inputs.generation == '' ? 0 : size(inputs.generation) + 1) }}"
+      alias: "${{ inputs.alias_prefix + key.plain_name.substring(inputs.generation == '' ? 0 : size(inputs.generation) + 1) }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label.substring(inputs.generation == '' ? 0 : size(inputs.generation) + 1) }}"
       like: "${{ key }}"
   - id: parameters
     do: account.get-import-parameters
@@ -107,7 +108,8 @@ each:
   - do: account.point-alias
     when: inputs.cut_over_prefix != ""
     with:
-      alias: "${{ inputs.cut_over_prefix + key.plain_label }}"
+      alias: "${{ inputs.cut_over_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.cut_over_prefix + key.plain_label }}"
       key: "${{ steps.kms_key.key }}"
       like: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"

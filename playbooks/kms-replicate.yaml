@@ -52,7 +52,10 @@ each:
   # If the alias does not exist in the Region of the primary keys, the plan blocks the key.
   - id: primary
     do: account.find-key
-    with: { alias: "${{ inputs.alias_prefix + key.plain_label }}", like: "${{ key }}" }
+    with:
+      alias: "${{ inputs.alias_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      like: "${{ key }}"
   - id: kms_key
     do: replica.replicate-key
     with:
@@ -120,7 +123,8 @@ each:
   # The alias is never taken from another source unless replace_alias is true.
   - do: replica.point-alias
     with:
-      alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      alias: "${{ inputs.alias_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
       key: "${{ steps.imported.key }}"
       like: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"

@@ -59,7 +59,11 @@ each:
   # Devices without aliases leave this step out.
   - id: alias
     do: target.point-alias
-    with: { alias: "${{ inputs.alias_prefix + key.plain_label }}", key: "${{ steps.successor.key }}", replace: "${{ inputs.replace_alias }}" }
+    with:
+      alias: "${{ inputs.alias_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      key: "${{ steps.successor.key }}"
+      replace: "${{ inputs.replace_alias }}"
 
 policy:
   concurrency: 16

@@ -73,7 +73,11 @@ each:
   # Devices without aliases leave this step out.
   - id: alias
     do: target.point-alias
-    with: { alias: "${{ inputs.alias_prefix + key.plain_label }}", key: "${{ steps.successor.private_key }}", replace: "${{ inputs.replace_alias }}" }
+    with:
+      alias: "${{ inputs.alias_prefix + key.plain_name }}"
+      earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
+      key: "${{ steps.successor.private_key }}"
+      replace: "${{ inputs.replace_alias }}"
   # A pair that only decrypts, unwraps or derives cannot sign a CSR.
   - do: target.request-certificate
     when: >-

@@ -135,6 +135,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   label: 'string',
   new_label: 'string',
   plain_label: 'string',
+  plain_name: 'string',
   file_name: 'string',
   file_name_with_id: 'string',
   id: 'string',

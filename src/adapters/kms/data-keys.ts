@@ -5,7 +5,7 @@ import { done } from '../../device/kit/action.ts';
 import { searchFindings } from '../../device/kit/kek-actions.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { type ArgsOf, object, optional } from '../../schema/shape.ts';
-import { aliasShape } from './actions/arguments.ts';
+import { aliasShape, earlierAliasField } from './actions/arguments.ts';
 import { findKey as findImportedKey } from './actions/find-key.ts';
 import { type KmsConnection, kmsAction } from './connection.ts';
 import { isNamed } from './errors.ts';
@@ -91,6 +91,7 @@ async function keyNamed(kms: KmsConnection, name: string): Promise<KeyRef> {
 const input = object({
   ...findImportedKey.spec.input.fields,
   alias: optional(aliasShape),
+  'earlier-alias': earlierAliasField,
   name: optional({
     kind: 'string',
     description: 'Instead of alias, for a key of any origin: its id, its ARN, or its alias with or without alias/',
@@ -112,8 +113,8 @@ export const findKey = kmsAction({
       : await searchFindings(keyNamed(kms, name)),
   async perform(kms, call) {
     requireOneName(kms, call.args);
-    const { name, alias = '', like } = call.args;
+    const { name, alias = '', ...others } = call.args;
     if (name !== undefined) return done({ key: await keyNamed(kms, name) });
-    return await findImportedKey.perform(kms, { ...call, args: { alias, ...(like && { like }) } });
+    return await findImportedKey.perform(kms, { ...call, args: { alias, ...others } });
   },
 });

@@ -200,6 +200,7 @@ const POINT_ALIAS = {
   effect: 'create',
   input: object({
     alias: required({ kind: 'string', description: 'The alias' }),
+    'earlier-alias': optional({ kind: 'string', description: 'Another alias that the key may have in its place' }),
     key: key('The key that the alias will point to'),
     replace: optional({ kind: 'boolean', description: 'Whether the alias may be taken from another key' }),
   }),

@@ -6,12 +6,27 @@
 import { optionalKey } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Shape } from '../../../schema/shape.ts';
+import { optional } from '../../../schema/shape.ts';
 
 export const aliasShape = {
   kind: 'string',
   pattern: '^alias/(?!aws/)[a-zA-Z0-9:/_-]{1,250}$',
   description: 'The alias, for example alias/payments',
 } as const;
+
+export const earlierAliasField = optional({
+  kind: 'string',
+  description:
+    'Another alias that an earlier run may have given to the key. It counts as long as `alias` does not exist',
+});
+
+/** Returns undefined unless the step names another alias that can exist. */
+export function earlierAliasIn(
+  args: Partial<Record<'alias' | 'earlier-alias', string | undefined>>,
+): string | undefined {
+  const { alias, 'earlier-alias': earlier = '' } = args;
+  return earlier !== alias && RegExp(aliasShape.pattern).test(earlier) ? earlier : undefined;
+}
 
 export const likeField = optionalKey('The source key. With it, the plan reports keys that KMS does not support');
 

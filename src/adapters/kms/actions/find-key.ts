@@ -8,12 +8,12 @@ import { block, done, note } from '../../../device/kit/action.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { findTarget } from '../aliases.ts';
-import { kmsAction } from '../connection.ts';
+import { type KmsConnection, kmsAction } from '../connection.ts';
 import { importableSpec, isPendingDeletion, labelOf } from '../key-model.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
 import { refOf } from '../locate.ts';
 import { specMismatch } from '../routes.ts';
-import { aliasShape, likeField } from './arguments.ts';
+import { aliasShape, earlierAliasField, earlierAliasIn, likeField } from './arguments.ts';
 
 /** Returns null if the key can receive material, and if the type and size of the source key fit it. */
 function objection(region: string, metadata: KeyMetadata, alias: string, like: KeyRef | undefined): string | null {
@@ -30,18 +30,30 @@ function objection(region: string, metadata: KeyMetadata, alias: string, like: K
   return problem === null ? null : `${which}: ${problem}`;
 }
 
+/** Returns the alias that counts, and its key. The key is null if neither alias exists. */
+async function lookUp(
+  kms: KmsConnection,
+  alias: string,
+  earlier: string | undefined,
+): Promise<readonly [string, KeyMetadata | null]> {
+  const metadata = await findTarget(kms, alias);
+  if (metadata !== null || earlier === undefined) return [alias, metadata];
+  const earlierKey = await findTarget(kms, earlier);
+  return earlierKey === null ? [alias, null] : [earlier, earlierKey];
+}
+
 export const findKey = kmsAction({
   spec: {
     name: 'find-key',
     summary: 'Find the one key that an alias points to',
     effect: 'read',
-    input: object({ alias: required(aliasShape), like: likeField }),
+    input: object({ alias: required(aliasShape), 'earlier-alias': earlierAliasField, like: likeField }),
     outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The KMS key' } },
     deviceCalls: { DescribeKey: 1, ListResourceTags: 1 },
   },
-  async preview(kms, { alias, like }) {
-    if (alias === undefined) return [];
-    const metadata = await findTarget(kms, alias);
+  async preview(kms, { like, ...args }) {
+    if (args.alias === undefined) return [];
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args));
     if (metadata === null) return [block(`${alias} does not exist in ${kms.region}`)];
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) return [block(problem)];
@@ -56,8 +68,8 @@ export const findKey = kmsAction({
         ]
       : [existing];
   },
-  async perform(kms, { args: { alias, like } }) {
-    const metadata = await findTarget(kms, alias);
+  async perform(kms, { args: { like, ...args } }) {
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args));
     if (metadata === null) throw kms.fail('key-not-found', `${alias} does not exist in ${kms.region}.`);
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) throw kms.fail('capability-missing', `${problem}; it was left alone.`);

@@ -25,12 +25,13 @@ import {
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
 import { inWords, keyIdOf } from '../locate.ts';
-import { aliasShape, likeField, text } from './arguments.ts';
+import { aliasShape, earlierAliasField, earlierAliasIn, likeField, text } from './arguments.ts';
 
 const NONE = 'none';
 
 const input = object({
   alias: required(aliasShape),
+  'earlier-alias': earlierAliasField,
   key: key('The KMS key that the alias will point to'),
   like: likeField,
   'previous-key': optional({
@@ -107,6 +108,10 @@ export const pointAlias = kmsAction({
     if (alias === undefined) return [];
     try {
       const target = await aliasTarget(kms, alias);
+      const earlier = earlierAliasIn(args);
+      if (target === null && earlier !== undefined && key !== undefined) {
+        if ((await aliasTarget(kms, earlier))?.KeyId === key.locator.id) return [aliasInPlace(earlier)];
+      }
       const change = key === undefined ? [] : [missingAlias(alias)];
       if (target === null)
         return [...newAliasProblems(alias), ...(key === undefined ? [routineNote(`gets ${alias}`)] : change)];
