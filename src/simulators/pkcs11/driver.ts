@@ -162,6 +162,7 @@ export async function openSimulated(
           home: context.home,
           device: name,
           retryPin: context.retryPin,
+          hasDefaultLimit: true,
           isPinAsked: context.typedSettings?.includes('pin'),
         }),
         home: context.home,

@@ -41,6 +41,8 @@ export interface LoginGuardOptions {
   readonly retryPin: boolean;
   /** True if somebody is asked for the PIN. */
   readonly isPinAsked?: boolean | undefined;
+  /** True if it is certain that nobody has lowered the number of wrong PINs that the device allows. */
+  readonly hasDefaultLimit?: boolean;
 }
 
 /** A login over a network takes seconds. If a login hangs, the timeout of the device host ends it. */
@@ -79,6 +81,7 @@ const PIN_FORMS =
 export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
   const refusedPins = new RefusedPins(options.home);
   let { retryPin } = options;
+  const acceptedPins = new Map<string, Secret>();
   const inTurn = ({ serial }: TokenInfo, work: () => Promise<void>): Promise<void> => {
     const purpose = `the login of device ${options.device}`;
     return withLock({ path: lockPath(options.home, serial), waitMs: LOCK_WAIT_MS, purpose }, work);
@@ -101,7 +104,10 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
       // --retry-pin is only for the first login. A login after a lost connection does not repeat a PIN that was
       // refused.
       retryPin = false;
-      await inTurn(token, () => guardedLogin(attempt));
+      // A PIN that the token has accepted before the connection was lost is no wrong one.
+      const isRisky = mayLockEarly(token, options) && acceptedPins.get(account) !== pin;
+      await inTurn(token, () => guardedLogin(attempt, isRisky ? 1 : UNANSWERED_TRIES));
+      acceptedPins.set(account, pin);
     },
   };
 }
@@ -115,15 +121,22 @@ const NO_MEMORY: PinMemory = {
   forget: async () => undefined,
 };
 
-/** Fewer attempts than any device allows before it locks the PIN: CloudHSM allows five, Luna ten. */
+/** Fewer attempts than devices allow by default before they lock the PIN: CloudHSM allows five, Luna ten. */
 const UNANSWERED_TRIES = 4;
+
+/**
+ * The security officer of a Luna can lower its limit with partition policy 20, which PKCS#11 does not show.
+ * https://thalesdocs.com/gphsm/luna/7/docs/network/Content/admin_partition/partition_roles/partition_login.htm
+ */
+const mayLockEarly = ({ model }: TokenInfo, { hasDefaultLimit }: LoginGuardOptions): boolean =>
+  /luna/i.test(model) && hasDefaultLimit !== true;
 
 /**
  * True if a process was probably killed before the device answered. The PIN may be tried again then, unlike a PIN that
  * the device refused.
  */
-const mayHaveCrashed = (remembered: RememberedPin): boolean =>
-  remembered.state === 'trying' && (remembered.unanswered ?? 1) < UNANSWERED_TRIES;
+const mayHaveCrashed = (remembered: RememberedPin, maxTries: number): boolean =>
+  remembered.state === 'trying' && (remembered.unanswered ?? 1) < maxTries;
 
 interface Attempt {
   readonly module: Cryptoki;
@@ -137,10 +150,10 @@ interface Attempt {
   readonly options: LoginGuardOptions;
 }
 
-async function guardedLogin(attempt: Attempt): Promise<void> {
+async function guardedLogin(attempt: Attempt, maxTries: number): Promise<void> {
   const { module, session, token, pin, userType, account, memory, options } = attempt;
   const remembered = memory.recall(account, pin);
-  if (remembered !== undefined && !options.retryPin && !mayHaveCrashed(remembered))
+  if (remembered !== undefined && !options.retryPin && !mayHaveCrashed(remembered, maxTries))
     throw rememberedError(attempt, remembered);
   // The flags are read again, because another process may have used up attempts since `token` was read.
   const { flags } = await duringOtherLogins(() => module.C_GetTokenInfo(token.slot));

@@ -14,6 +14,7 @@ const WRONG = new Secret('wrong-pin-9942');
 class FakeToken {
   flags: number = CKF.LOGIN_REQUIRED;
   serial = 'SERIAL1';
+  model = '';
   /** What C_Login throws instead of looking at the PIN. */
   fault: Error | undefined;
   readonly tried: string[] = [];
@@ -25,7 +26,7 @@ class FakeToken {
       label: 'fake',
       serial,
       manufacturer: '',
-      model: '',
+      model: this.model,
       firmware: '',
       flags,
       maxSessions: 0,
@@ -169,6 +170,25 @@ describe('a login with an unknown outcome', () => {
     token.flags |= CKF.USER_PIN_COUNT_LOW;
     expect(await login(WRONG)).toBe('login-risky');
     expect(token.tried).toHaveLength(1);
+  });
+
+  test('is not repeated on a Luna, whose policy may allow very few wrong PINs', async () => {
+    token.model = 'LunaSA 7.7.0';
+    token.fault = new CryptokiError('C_Login', CKR.DEVICE_ERROR);
+    expect([await login(WRONG), await login(WRONG)]).toEqual(['device-unreachable', 'login-remembered']);
+    expect(token.tried).toHaveLength(1);
+  });
+
+  test('is repeated on a Luna that has accepted the PIN before its connection was lost', async () => {
+    token.model = 'LunaSA 7.7.0';
+    const guard = createLoginGuard({ home, device: 'classic', retryPin: false });
+    const attempt = () => guard.login(token.module(), 5n, token.info(), RIGHT);
+    await attempt();
+    token.fault = new CryptokiError('C_Login', CKR.DEVICE_ERROR);
+    await expect(attempt()).rejects.toMatchObject({ code: 'device-unreachable' });
+    token.fault = undefined;
+    await attempt();
+    expect(states()).toEqual([]);
   });
 
   test('may happen only a few times on a device without flags', async () => {
