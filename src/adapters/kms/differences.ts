@@ -7,6 +7,7 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import type { Creation } from './creation.ts';
+import { isNamed } from './errors.ts';
 
 /** Each difference continues the sentence "the KMS key …". Fields that the service leaves out are not compared. */
 export function lastingDifferences(metadata: KeyMetadata, creation: Creation): string[] {
@@ -58,6 +59,28 @@ async function hasPolicy(kms: KmsConnection, id: string, requested: string): Pro
       (error instanceof KeyferryError && (error.code === 'permission-missing' || error.code === 'capability-missing'));
     if (isUnreadable) return false;
     throw error;
+  }
+}
+
+const RAM_POLICY = 'AWS_RAM';
+
+/**
+ * A key that is shared through AWS RAM has a second policy, so its own policy does not say who can use it. Returns null
+ * if the key has no second policy. See GetKeyPolicy in the API reference of AWS KMS.
+ */
+export async function sharingNote(kms: Pick<KmsConnection, 'call'>, id: string): Promise<string | null> {
+  const command = `aws kms get-key-policy --key-id ${id} --policy-name ${RAM_POLICY}`;
+  try {
+    const what = `read the policy ${RAM_POLICY} of the key ${id}`;
+    const answer = await kms.call('GetKeyPolicy', { KeyId: id, PolicyName: RAM_POLICY }, what, true);
+    // Another service with this API may ignore the name, and return its only policy.
+    if (answer.PolicyName !== RAM_POLICY) return null;
+    return `the KMS key ${id} is shared through AWS RAM, so others than those in the requested policy may use it (${command})`;
+  } catch (error) {
+    if (isNamed(error, 'NotFoundException')) return null;
+    const refusals = ['permission-missing', 'capability-missing', 'argument-invalid'];
+    if (!(error instanceof KeyferryError) || !refusals.includes(error.code)) throw error;
+    return `keyferry cannot read whether the KMS key ${id} is shared through AWS RAM (${command})`;
   }
 }
 

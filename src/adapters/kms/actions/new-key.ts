@@ -11,7 +11,7 @@ import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { type Creation, keyPlan } from '../creation.ts';
-import { changeableDifferences, lastingDifferences } from '../differences.ts';
+import { changeableDifferences, lastingDifferences, sharingNote } from '../differences.ts';
 import { isPendingDeletion, withSpec } from '../key-model.ts';
 import { asTagList, newMark, type OwnTags, ownTags, sourceDigest } from '../key-tags.ts';
 import { missingPermissions } from '../missing-permissions.ts';
@@ -64,11 +64,14 @@ export async function differenceNotes(
   creation: Creation,
 ): Promise<readonly Finding[]> {
   const differences = await changeableDifferences(kms, metadata, creation);
-  if (differences.length === 0) return [];
+  const sharing = creation.policy === null ? null : await sharingNote(kms, metadata.KeyId ?? '');
+  const shared = sharing === null ? [] : [note(sharing)];
+  if (differences.length === 0) return shared;
   return [
     note(
       `the KMS key ${metadata.KeyId} stays as it is, and does not have ${differences.join(', ')} that the playbook asks for`,
     ),
+    ...shared,
   ];
 }
 

@@ -13,7 +13,7 @@ import {
 } from '../operation.ts';
 import { refuse } from '../service-error.ts';
 
-/** A key has exactly one policy, which is named `default`. */
+/** No simulated key is shared through AWS RAM, so each has only the policy `default`. */
 function requireDefault(name: string | undefined): void {
   if (name !== undefined && name !== POLICY_NAME) refuse('NotFoundException', 'No such policy exists');
 }
