@@ -17,6 +17,11 @@ export async function blockedKeys(
   listed: ReadonlyMap<string, Listing> | null,
 ): Promise<ReadonlyMap<string, string>> {
   const blocked = new Map<string, string>();
+  // No plan takes a key that a file has in an unusable form, so only its record has the reason.
+  for (const { record, route, by } of work.from.adapter === 'keystore' ? keys : [])
+    if (route === 'decide' && by === undefined && record.reason)
+      blocked.set(locatorName(record.locator), record.reason);
+
   const doubtful = keys.filter(lacksRoute).map(({ record }) => record.locator);
   if (doubtful.length === 0 || work.mover === undefined) return blocked;
   const playbook = await playbookOf(work, 'move', work.mover);

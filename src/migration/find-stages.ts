@@ -25,6 +25,7 @@ import { ledgerIn } from '../session/project/read-ledger.ts';
 import type { Task } from '../standing/tasks.ts';
 import { blockedKeys } from './blocked-keys.ts';
 import { requireOtherDevices } from './check/check-old-device.ts';
+import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
@@ -96,6 +97,10 @@ export async function findKeyStages(
   await witness?.surveyed(survey.keys, listed);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
+  // A command that goes on has these notes in its check.
+  if (options.dryRun)
+    for (const note of unmatchedTrustNotes(migration, { serial, keys: records }, ledger))
+      await work.caller.notice(note);
   const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
   const isChosen = isChosenBy(listed, leave);
   const along = versionsAlong(work, records, isChosen);

@@ -1,9 +1,10 @@
 /** Turns the plan file of a migration into stages that may only do what the file has promised. */
 
+import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { quotedPath } from '../encoding/shell-word.ts';
+import { quoted, quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { orError } from '../errors/or-error.ts';
+import { operatorError, orError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { locatorName, shownName } from '../keys/key-record.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
@@ -67,6 +68,7 @@ export class SavedPlan {
     path: string,
     options: MigrationOptions & { readonly expectDigest?: string | undefined },
   ): Promise<SavedPlan> {
+    if (!existsSync(path)) await refuseWave(path, options);
     const plan = await readMigrationPlan(path).catch((error: unknown) => {
       if (orError(() => readMigration(path)) instanceof KeyferryError) throw error;
       throw new KeyferryError('usage', `${path} is the file of a migration, and no saved plan; nothing was done.`, {
@@ -259,6 +261,17 @@ export class SavedPlan {
     const way = `To write the files to sign, run: keyferry approval-request ${quotedPath(this.#path)}`;
     return signaturesTask(why, way);
   }
+}
+
+/** Rejects if the name that stands for a plan file is that of a wave. */
+async function refuseWave(name: string, options: MigrationOptions): Promise<void> {
+  const migration = orError(() => readMigration(options.migration));
+  if (migration instanceof KeyferryError || migration.keys === undefined) return;
+  const list = await readKeyList(migration.keys, { sheet: migration.sheet }).catch(operatorError);
+  if (list instanceof KeyferryError || !list.rows.some((row) => isInWave(row, name))) return;
+  throw new KeyferryError('file-unreadable', `There is no plan ${name}, but ${list.file} has a wave with that name.`, {
+    hint: `Choose the wave with: keyferry migrate --wave ${quoted(name)}`,
+  });
 }
 
 function listingOf(source: Listing): Listing {

@@ -225,7 +225,7 @@ export function sourceFate(head: PlanHead): { readonly isDeleted: boolean; reado
 
 /** For plans without items: says whether no key was chosen, or the playbook only has steps that run once. */
 export const nothingToDo = (plan: Steps): string =>
-  plan.each.length === 0 ? 'no keys, only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;
+  plan.each.length === 0 ? 'only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;
 
 /**
  * Returns the devices that a rollback or a cancellation of the run needs. A run that only switches off uses reads its

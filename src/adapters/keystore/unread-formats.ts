@@ -43,7 +43,12 @@ const BINARY: readonly Format[] = [
 
 const TEXT: readonly Format[] = [
   [
-    /^\s*eyJ[\w-]*(?:\.[\w-]*){4}\s*$|^\s*\{(?!.*"kty").*"ciphertext"\s*:/s,
+    /^\s*\{(?!.*"kty")(?=.*"[Cc]rypto"\s*:).*"kdf"\s*:/s,
+    'an Ethereum keystore',
+    () => 'Export the private key with your wallet, convert it to PEM, and set "path" to the new file.',
+  ],
+  [
+    /^\s*eyJ[\w-]*(?:\.[\w-]*){4}\s*$|^\s*\{(?!.*"kty")(?=.*"(?:protected|unprotected|header)"\s*:).*"ciphertext"\s*:/s,
     'an encrypted JWK (JWE)',
     () => 'Decrypt it with the program that wrote it, and set "path" to the JWK.',
   ],

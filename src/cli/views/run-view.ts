@@ -123,6 +123,7 @@ function escrowText(finished: number, plan: RunResult['plan']): string {
 }
 
 export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>, styles: Styles): string {
+  if (counts.total === 0 && plan.each.length === 0) return 'the steps of the playbook';
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;
   const parts = rolledBack > 0 ? [`${count(rolledBack)} rolled back`] : [];

@@ -1,10 +1,12 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../device/serial-numbers.ts';
 import { keys } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { orError } from '../../errors/or-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
 import { requireKnownHash } from '../../keys/hmac-hash.ts';
 import { type Locator, locatorName, shownName } from '../../keys/key-record.ts';
@@ -24,7 +26,7 @@ import {
   type WayBack,
   wayBackFor,
 } from '../../ledger/way-back.ts';
-import { refuseTrustInput } from '../../playbook/migration-file.ts';
+import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../session/caller.ts';
@@ -37,6 +39,7 @@ import { readDevices } from '../../session/project/read-devices.ts';
 import { ledgerIn } from '../../session/project/read-ledger.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
+import { unmatchedTrustNotes } from './unmatched-trust.ts';
 
 export interface CheckResult {
   readonly report: CheckReport;
@@ -129,7 +132,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
         notes: [
           ...report.notes,
           ...wayBackNotes(checked, ledger),
-          ...forgottenRetirementNotes(checked, ledger),
+          ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
+          ...(migration === undefined ? [] : trustNotes(migration.file, checked, ledger)),
           ...forgottenUsesNotes(checked, ledger),
         ],
         lostUses,
@@ -141,6 +145,13 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   } finally {
     await opened.close();
   }
+}
+
+function trustNotes(file: string, { head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const migration = orError(() => readMigration(file));
+  if (migration instanceof KeyferryError) return [];
+  const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
+  return unmatchedTrustNotes(migration, { serial: head.device.serial, keys }, ledger);
 }
 
 async function explainedIn(

@@ -112,7 +112,7 @@ export function checkReport(
         name === 'left-behind' ? { words: 'left behind by a decision', mayGo: true } : FINDINGS[name];
       return {
         name,
-        words: words.replace(/\b(?:OLD|NEW)\b/, (device) => (device === 'OLD' ? old : others)),
+        words: words.replace(/\b(?:OLD|NEW)\b/g, (device) => (device === 'OLD' ? old : others)),
         mayGo,
         rows: rows.get(name) ?? [],
       };

@@ -74,7 +74,7 @@ describe('the report page', () => {
 
   test('of an old run without an operator, and of a run without keys, says so', async () => {
     const old = await pageOf([], [{ kind: 'owner', event: 'started', pid: 1, host: '' }, done]);
-    expect(old).toContain('There were no keys, only steps that run once, and nothing failed.');
+    expect(old).toContain('There were only steps that run once, and nothing failed.');
     expect(old).toContain('not recorded on a host that was not recorded');
     expect(withoutScript(old)).not.toMatch(/NaN|undefined|Infinity/);
   });

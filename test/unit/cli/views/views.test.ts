@@ -204,7 +204,7 @@ describe('a plan as text', () => {
 
   test('has no table and no time estimate if there are no keys', async () => {
     const text = await show({ each: [], summary: { total: 0, move: 0, skip: 0, block: 0, duplicate: 0 } }, []);
-    expect(text).toContain('There are no keys, only steps that run once.');
+    expect(text).toContain('There are only steps that run once.');
     expect(text).not.toMatch(/in about|0 of 0/);
   });
 
@@ -386,11 +386,11 @@ describe('the result of a run', () => {
   test('counts no keys and does not suggest verify if there are no keys', async () => {
     const none = { total: 0, pending: 0, migrated: 0, skipped: 0, failed: 0, needsAttention: 0 };
     expect(await finished({ counts: none, exitCode: 0 }, false)).toEqual({
-      out: 'Done in 12 s: no keys, only steps that run once  run r-1\n',
+      out: 'Done in 12 s: the steps of the playbook  run r-1\n',
       err: '',
     });
     const { out } = await finished({ counts: none, state: 'waiting', exitCode: 4 }, false);
-    expect(out).toContain('Waiting for approval after 12 s: no keys, only steps that run once');
+    expect(out).toContain('Waiting for approval after 12 s: the steps of the playbook');
     expect(out).toContain('Next: keyferry resume r-1');
   });
 
