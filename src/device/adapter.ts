@@ -259,6 +259,7 @@ export interface Finding {
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
    * exist. refused-type: the target takes no key of this type. lacks-subject: nothing says whom a CSR is for.
    * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
+   * lost-restrictions: the key could move if the operator accepted a loss with allow-lost.
    */
   readonly cause?:
     | 'lost-certificates'
@@ -268,8 +269,9 @@ export interface Finding {
     | 'refused-type'
     | 'lacks-subject'
     | 'lacks-usage'
-    | 'lacks-hash';
-  /** For the cause lacks-usage: the usages to choose from. */
+    | 'lacks-hash'
+    | 'lost-restrictions';
+  /** For the cause lacks-usage: the usages to choose from. For lost-restrictions: the names for allow-lost. */
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
   readonly isRoutine?: true;

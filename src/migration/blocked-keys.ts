@@ -7,7 +7,7 @@ import type { Listing } from '../plan-model/key-list.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, type OpenMigration } from './progress.ts';
 import { planStage } from './stage.ts';
-import { missingInput } from './stage-tasks.ts';
+import { lacksChoice } from './stage-tasks.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 
 /** Maps the `locatorName` of each such key to the reason from the plan. */
@@ -30,7 +30,7 @@ export async function blockedKeys(
     const { action, source, reason } = item;
     if (action !== 'block' || source.kind !== 'key' || reason === null) continue;
     // The choice of a usage or a hash is a task of its own.
-    if (missingInput(item) === undefined) blocked.set(locatorName(source.record.locator), reason);
+    if (!lacksChoice(item)) blocked.set(locatorName(source.record.locator), reason);
   }
   return blocked;
 }

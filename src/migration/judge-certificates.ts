@@ -17,6 +17,7 @@ import { changesInWords } from '../keys/certificate-changes.ts';
 import { type NewName, renamed } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { JudgedCertificate } from '../plan/plan-items.ts';
+import { listedName } from '../plan/selection/listed-keys.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import { onCode, refOn } from '../proof/material.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../session/devices/open-devices.ts';
@@ -61,7 +62,7 @@ export async function judgeCertificates(work: Work, inputs: Readonly<Record<stri
         isPlaceTaken = true;
       }
       const like = inheritanceOf(file.certificate, answered.demand, oldCertificates, replacedLabel);
-      judgements.set(file.path, skip === undefined ? { like } : { skip });
+      judgements.set(file.path, skip === undefined ? { like, oldKey: listedName(old) } : { skip });
     }
   };
 

@@ -94,9 +94,9 @@ function foreseenBy(
     ({ stage, summary }) => ['move', 'replace'].includes(stage) && summary.move > 0,
   );
   const isBeingCorrected = ({ kind }: Task): boolean => kind === 'other-hash' && isCreating;
-  const ofSurvey = found.foreseen.filter(
-    (task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)),
-  );
+  const ofSurvey = found.foreseen
+    .flatMap((task) => stageTasks.remainderOf(task, planned.certified))
+    .filter((task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)));
   const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.statuses, given)];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);

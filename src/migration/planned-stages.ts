@@ -37,6 +37,8 @@ export class PlannedStages {
   readonly #unrecorded = new Map<Stage, number>();
   /** The manifests whose files are all proven to be in place, and recorded as such. */
   readonly #finished = new Set<string | undefined>();
+  /** See `ReadStage.certified`. */
+  readonly certified = new Set<string>();
   readonly #heads: PlanHead[] = [];
   /** Only the first stage can reuse its plan. Its run changes the devices, so the later stages are planned again. */
   #first: { readonly stage: Stage; readonly earlier: EarlierPlan } | undefined;
@@ -91,7 +93,8 @@ export class PlannedStages {
 
   /** Call this for each stage, in their order. Without `since`, no run will start from the plan. */
   async add(stage: Stage, since: EarlierPlan['since'] | null, known?: FileKnowledge): Promise<Plan> {
-    const read = await readStage(this.#work, stage, known);
+    const { certified, ...read } = await readStage(this.#work, stage, known);
+    for (const name of certified) this.certified.add(name);
     const { status: alone, document } = plannedStage(stage, read.plan);
     const status = this.#withLater(stage, alone);
     this.#plans.set(stage, { status, document });

@@ -61,6 +61,7 @@ export class RemainingWork {
         ...waitingMessages(planned),
         ...unwrittenRequests(work, attempt.dueRequests),
       ],
+      escrow: blockedStages(planned),
       decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
     };
   }

@@ -1,7 +1,8 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
 import { locatorName, shownName } from '../keys/key-record.ts';
 import { isLostUse } from '../plan/forecast/highlights.ts';
-import { causeIn, hasCause } from '../plan-model/causes.ts';
+import { listedName } from '../plan/selection/listed-keys.ts';
+import { hasCause } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
@@ -11,10 +12,23 @@ import type { GivenConsents } from './planned-stages.ts';
 import type { Stage } from './stage.ts';
 import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
 
+/** Each row has the cause of a block, and the task that asks for the input. */
+const CHOICES = [
+  ['lacks-usage', 'usage'],
+  ['lacks-hash', 'hash'],
+  ['lacks-subject', 'subject'],
+] as const;
+const INPUTS = [
+  ...CHOICES,
+  ['lost-certificates', 'lost-certificates'],
+  ['lost-restrictions', 'lost-restrictions'],
+] as const;
+
 export class StageTasks {
   /** The keys that are blocked until the migration has an input, by `locatorName`. */
-  readonly #blocked = new Map<string, BlockedKey>();
-  readonly #usages = new Set<string>();
+  readonly #blocked = new Map<string, readonly BlockedKey[]>();
+  /** The keys that get their escrow copies from the plans, by `listedName`. */
+  readonly #escrowed = new Set<string>();
   readonly #allowedLosses: readonly string[];
   readonly #lost = new Set<string>();
   #weakened = 0;
@@ -27,6 +41,8 @@ export class StageTasks {
 
   add({ name }: Stage, { head, items }: Plan): void {
     for (const item of items) if (item.action === 'block') this.#addBlocked(item);
+    for (const { action, source } of name === 'escrow' && head.blocks.length === 0 ? items : [])
+      if (action === 'move' && source.kind === 'key') this.#escrowed.add(listedName(source.record.locator));
     this.adopting += items.filter(isAdopting).length;
     // No application uses the copies on the escrow device.
     const differences = name === 'escrow' ? [] : (head.differences ?? []);
@@ -36,22 +52,31 @@ export class StageTasks {
   }
 
   #addBlocked(item: PlanItem): void {
-    const { source } = item;
-    const input = missingInput(item);
-    if (source.kind !== 'key' || input === undefined) return;
-    for (const usage of causeIn(item, 'lacks-usage')?.values ?? []) this.#usages.add(usage);
+    const { source, causes = [] } = item;
+    // No input lifts the refusal of a type.
+    if (source.kind !== 'key' || hasCause(item, 'refused-type')) return;
     const name = namedKey(source.record);
     const object = { name, label: shownName(source.record), hasArrived: false };
-    this.#blocked.set(locatorName(name), { input, object });
+    const inputs = INPUTS.filter(([code]) => hasCause(item, code)).map(([code, input]) => {
+      const values = causes.flatMap((cause) => (cause.code === code && cause.values) || []);
+      return { input, values, object };
+    });
+    if (inputs.length > 0) this.#blocked.set(locatorName(name), inputs);
+  }
+
+  /** Takes the keys out of a foreseen task for which the plans do that task. `certified` has their `listedName`. */
+  remainderOf(task: Task, certified: ReadonlySet<string>): readonly Task[] {
+    if (task.kind === 'escrow') return without(task, this.#escrowed);
+    return task.kind === 'certificates' || task.kind === 'changed-certificates' ? without(task, certified) : [task];
   }
 
   /** Returns the input for which the key with this `locatorName` is blocked. */
   inputFor(name: string): BlockedKey['input'] | undefined {
-    return this.#blocked.get(name)?.input;
+    return this.#blocked.get(name)?.[0]?.input;
   }
 
   get inputs(): readonly Task[] {
-    return inputTasks([...this.#blocked.values()], [...this.#usages]);
+    return inputTasks([...this.#blocked.values()].flat());
   }
 
   /** After the runs, the check names the uses that are really lost. */
@@ -60,12 +85,16 @@ export class StageTasks {
   }
 }
 
-/** Returns the input for which a plan has blocked the item. */
-export function missingInput(item: PlanItem): BlockedKey['input'] | undefined {
-  if (hasCause(item, 'lacks-usage')) return 'usage';
-  if (hasCause(item, 'lacks-hash')) return 'hash';
-  return hasCause(item, 'lacks-subject') ? 'subject' : undefined;
+function without(task: Task, settled: ReadonlySet<string>): readonly Task[] {
+  const objects = task.objects.filter(({ name }) => !settled.has(listedName(name)));
+  // A large task names only its first objects.
+  const count = task.count > task.objects.length ? Math.max(objects.length, task.count - settled.size) : objects.length;
+  const isDue = task.isDue && (count > objects.length || objects.some(({ hasArrived }) => hasArrived));
+  return count === 0 ? [] : [{ ...task, objects, count, isDue }];
 }
+
+/** True if a plan blocks the item until the operator chooses how its new key is made. */
+export const lacksChoice = (item: PlanItem): boolean => CHOICES.some(([code]) => hasCause(item, code));
 
 const isAdopting = ({ action, source }: PlanItem): boolean =>
   action === 'move' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;

@@ -144,8 +144,13 @@ export interface FileKnowledge {
   readonly fileStates: FileStates;
 }
 
+interface ReadStage extends Omit<EarlierPlan, 'since'> {
+  /** The `listedName` of each old key whose successor has its certificate after the stage. */
+  readonly certified: readonly string[];
+}
+
 /** Like `planStage`. The result has all that a run needs to start from this plan. */
-export async function readStage(work: Work, stage: Stage, known?: FileKnowledge): Promise<Omit<EarlierPlan, 'since'>> {
+export async function readStage(work: Work, stage: Stage, known?: FileKnowledge): Promise<ReadStage> {
   const options = await optionsFor(work, stage);
   const bind = {
     options,
@@ -159,7 +164,11 @@ export async function readStage(work: Work, stage: Stage, known?: FileKnowledge)
   const plan = await planFor(work.caller, bound, options, known?.fileStates).finally(bound.close);
   if (stage.name === 'escrow') work.escrowGaps?.notePlan(plan);
   const serials = new Set([...bound.devices.values()].map(({ description }) => description.serial));
-  return { plan, inventory: bound.inventory, serials };
+  const certified = plan.items.flatMap(({ action, source }) => {
+    const isTaken = source.kind === 'file' && (action === 'move' || action === 'duplicate');
+    return (isTaken && options.certificates?.get(source.path)?.oldKey) || [];
+  });
+  return { plan, certified, inventory: bound.inventory, serials };
 }
 
 export interface StageConsent {

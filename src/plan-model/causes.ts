@@ -63,9 +63,9 @@ export const DATA_REASONS = {
   'no-statement':
     'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
   'no-cut-over':
-    'applications can still encrypt with it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over',
+    'applications can still use it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over',
   'rotated-since-cut-over':
-    'it was rotated after the cut-over, so an application may still encrypt with it; when all have changed to the successor, run keyferry migrate --cut-over again',
+    'it was rotated after the cut-over, so an application may still use it; when all have changed to the successor, run keyferry migrate --cut-over again',
   'rotated-since-replacement':
     'it was rotated after it was replaced, so an application may still sign with it; when all have changed to the successor, run keyferry migrate --cut-over',
 } as const;

@@ -54,6 +54,8 @@ export interface JudgedCertificate {
   readonly skip?: string;
   /** The value of `item.like`. */
   readonly like?: string;
+  /** The `listedName` of the old key whose successor gets the certificate. */
+  readonly oldKey?: string;
 }
 
 export async function planItems(

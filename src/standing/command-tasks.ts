@@ -3,6 +3,7 @@ import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.t
 import { keys, quantity } from '../encoding/quantities.ts';
 import { type KeyRecord, shownName } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
+import { groupBy } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Context } from './object-needs.ts';
 import type { OpenObject } from './open-objects.ts';
@@ -18,17 +19,17 @@ export const lossTasks = (count: number, lostUses: readonly string[]): readonly 
   lostUses.length === 0 ? [] : [newTask('uses', { isDue: false, count, values: lostUses })];
 
 export interface BlockedKey {
-  readonly input: 'subject' | 'usage' | 'hash';
+  readonly input: 'subject' | 'usage' | 'hash' | 'lost-certificates' | 'lost-restrictions';
+  /** The values of the input that would lift the block. */
+  readonly values: readonly string[];
   readonly object: TaskObject;
 }
 
-export function inputTasks(blocked: readonly BlockedKey[], usages: readonly string[]): readonly Task[] {
-  const lacking = (kind: TaskKind) => blocked.filter(({ input }) => input === kind).map(({ object }) => object);
-  return [
-    ...tasksFor('subject', lacking('subject')),
-    ...tasksFor('usage', lacking('usage'), { values: usages }),
-    ...tasksFor('hash', lacking('hash')),
-  ];
+export function inputTasks(blocked: readonly BlockedKey[]): readonly Task[] {
+  return [...groupBy(blocked, ({ input }) => input)].flatMap(([kind, keys]) => {
+    const objects = keys.map(({ object }) => object);
+    return tasksFor(kind, objects, { values: [...new Set(keys.flatMap(({ values }) => values))] });
+  });
 }
 
 /** Has one entry for each stage that waits for a consent. */

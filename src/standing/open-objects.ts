@@ -16,7 +16,7 @@ import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts'
 import type { TaskKind, TaskObject } from './tasks.ts';
 
 export interface OpenKey {
-  readonly view: Pick<KeyView, 'locator' | 'kcv' | 'uses' | 'versionOf' | 'versions'>;
+  readonly view: Pick<KeyView, 'locator' | 'kind' | 'kcv' | 'uses' | 'versionOf' | 'versions'>;
   readonly entry: KeyEntry | undefined;
   /** True if the key has a successor, or will get one. */
   readonly isReplaced: boolean;

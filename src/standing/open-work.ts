@@ -1,5 +1,6 @@
 /** Collects the needs of all open objects into the tasks of a migration. */
 import { firstNames } from '../encoding/wording.ts';
+import { isHmacKey } from '../keys/hmac-hash.ts';
 import { type Context, type Need, needsOf } from './object-needs.ts';
 import type { OpenKey, OpenObject } from './open-objects.ts';
 import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
@@ -41,7 +42,7 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
     const due = waves.get(wave) ?? new Set<TaskKind>();
     waves.set(wave, due);
     // No other task can help a key that has no route.
-    const isBlocked = object.objection?.blocked !== undefined && !object.hasArrived;
+    const isBlocked = object.objection?.blocked !== undefined && !object.hasArrived && !isConsent(object.obstacle);
     for (const need of isBlocked ? [DECISION] : needsOf(object, context)) {
       count(object, need);
       if (need.isDue) due.add(need.kind);
@@ -66,6 +67,11 @@ export const byLabel = (one: TaskObject, other: TaskObject): number =>
 
 const DECISION: Need = { kind: 'decision', isDue: true };
 
+const isConsent = (kind: TaskKind | undefined): boolean => kind === 'lost-certificates' || kind === 'lost-restrictions';
+
+const onlyComputesMacs = ({ view: { locator, kind, uses } }: OpenKey): boolean =>
+  isHmacKey({ type: locator.type, algorithm: kind }) && !uses.includes('derive');
+
 const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
 
 /** A successor in AWS KMS has only the one usage that its run has chosen. */
@@ -87,6 +93,7 @@ class Tally {
   #count = 0;
   #isDue = false;
   #hasTrustAnchor = false;
+  #isAboutMacs = true;
   #example = { label: '', reason: '' };
 
   constructor(limit: number) {
@@ -100,6 +107,7 @@ class Tally {
     if (kind === 'certificates' && key !== undefined && !signsRequest(key)) this.#withoutRequest.push(label);
     this.#count += 1;
     this.#isDue ||= isDue;
+    this.#isAboutMacs &&= key !== undefined && onlyComputesMacs(key);
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
     this.#objects.push({ name, label, hasArrived });
     if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
@@ -136,6 +144,7 @@ class Tally {
       );
     return newTask(kind, {
       ...(this.#withoutRequest.length === this.#count && { hasNoRequests: true }),
+      ...(this.#isAboutMacs && { isAboutMacs: true }),
       isDue: this.#isDue,
       count: this.#count,
       objects: this.#objects,

@@ -29,7 +29,9 @@ export function migrateCommand({ wave, planFile }: Invocation): string {
 }
 
 export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {
-  return tasks.map((task) => ({ ...task, edit: additionsFor(task, migration), ...commandFor(task, how) }));
+  // The file can have only one line for allow_lost, so each task offers the same one.
+  const losses = tasks.flatMap(({ kind, values }) => (kind === 'uses' || kind === 'lost-restrictions' ? values : []));
+  return tasks.map((task) => ({ ...task, edit: additionsFor(task, migration, losses), ...commandFor(task, how) }));
 }
 
 function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
@@ -51,7 +53,7 @@ const USUAL_HASHES = ['sha256', 'sha384', 'sha512'];
 const ELSEWHERE: Addition = { section: 'inputs', name: 'elsewhere', value: '"nothing else, says NAME"' };
 
 /** A statement is offered only for keys that have arrived, because it cannot be true before. */
-function additionsFor(task: Task, migration: FollowedMigration): readonly Addition[] {
+function additionsFor(task: Task, migration: FollowedMigration, losses: readonly string[]): readonly Addition[] {
   const { from, to, choices, manifests } = migration;
   const arrived = task.objects.filter(({ hasArrived }) => hasArrived);
   switch (task.kind) {
@@ -73,8 +75,11 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
     case 'hash':
     case 'guessed-hash':
       return USUAL_HASHES.map((value) => ({ section: 'inputs', name: 'hmac_hash', value, isChoice: true }));
+    case 'lost-certificates':
+      return [{ section: 'inputs', name: 'without_certificates', value: 'true', isChoice: true }];
+    case 'lost-restrictions':
     case 'uses': {
-      const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...task.values])].join(','));
+      const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...losses])].join(','));
       return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];
     }
     case 'changed-certificates': {
@@ -85,7 +90,10 @@ function additionsFor(task: Task, migration: FollowedMigration): readonly Additi
     case 'format': {
       const [name, value] = canReencryptFiles(from, to) ? ['data', 'data/files.csv'] : ['deks', 'deks.csv'];
       const manifest = { name, value, isChoice: true, comment: 'your manifest, if there is such data' };
-      return [...(manifests.length === 0 ? [manifest] : []), ...(task.isDue || arrived.length > 0 ? [ELSEWHERE] : [])];
+      return [
+        ...(manifests.length === 0 && !task.isAboutMacs ? [manifest] : []),
+        ...(task.isDue || arrived.length > 0 ? [ELSEWHERE] : []),
+      ];
     }
     case 'working-keys':
       return choices.isWithoutSwitchOff ? [] : [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true }];

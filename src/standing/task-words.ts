@@ -62,6 +62,10 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
   hash: (task) =>
     `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
+  'lost-certificates': (task, migration) =>
+    `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in ${here(migration.choices.certificates)} instead, set without_certificates.`,
+  'lost-restrictions': (task, migration) =>
+    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
   'other-hash': (task, { to }) => `On ${to.name}, the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'guessed-hash': (task, { to }) =>
     `The hash of ${which(task, 'HMAC key')} on ${to.name} is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
@@ -73,7 +77,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   plaintext: (task) =>
     `Give --allow-plaintext, because ${amountOf(task)} must pass through this computer in plaintext.`,
   escrow: (task, { choices }) =>
-    `${choices.escrow} has no exportable copy of ${which(task, 'key')}. migrate makes such copies, so correct what it blocks.`,
+    `${choices.escrow} has no exportable copy of ${which(task, 'key')}. migrate makes such copies.`,
   'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
   'unlisted-versions': (task, { from }) =>
     `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under leave.`,
@@ -89,7 +93,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
-    `Applications can still encrypt with ${oldKeys(task)}, because keyferry cannot switch off keys on ${from.name}. When they have changed to ${to.name}, confirm that with --cut-over.`,
+    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on ${from.name}. When they have changed to ${to.name}, confirm that with --cut-over.`,
   compare: (task) => `No check has seen ${which(task, 'object')} since the last run or edit. migrate ends with one.`,
   unlisted,
   'not-retired': (task, { from }) =>
@@ -168,6 +172,11 @@ function certificates(task: Task, migration: FollowedMigration): string {
 }
 
 function oldData(task: Task, migration: FollowedMigration): string {
+  if (task.isAboutMacs) {
+    const way =
+      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input elsewhere.';
+    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
+  }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
   return `${needInWords(task, migration)} ${waysForData(migration)}${options}`;

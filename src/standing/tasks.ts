@@ -26,6 +26,8 @@ const KINDS = {
   subject: { who: 'operator', wait: 'decision' },
   usage: { who: 'owners', wait: 'decision' },
   hash: { who: 'owners', wait: 'decision' },
+  'lost-certificates': { who: 'owners', wait: 'decision' },
+  'lost-restrictions': { who: 'owners', wait: 'decision' },
   'other-hash': { who: 'operator', wait: 'decision' },
   'guessed-hash': { who: 'owners', wait: 'decision', isStatement: true },
   uses: { who: 'owners', wait: 'uses', isStatement: true },
@@ -82,6 +84,8 @@ export interface Task {
   readonly values: readonly string[];
   /** For `certificates`: true if none of the successors can sign a CSR. */
   readonly hasNoRequests?: boolean;
+  /** True if all objects are HMAC keys, which encrypt nothing. */
+  readonly isAboutMacs?: boolean;
   /** Sentences with details that only the command knows. */
   readonly remarks: readonly string[];
   /** The lines for `migration.yaml` that settle the task. */

@@ -34,6 +34,13 @@ export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesI
 export const allowing = (names: readonly string[], allowed = ''): string =>
   `allow-lost (-i allow_lost=${[...new Set([...allowedLosses(allowed), ...names])].filter(Boolean).join(',')})`;
 
+/** Blocks a key until allow-lost has these names. */
+export const blockLosses = (reason: string, names: readonly string[]): Finding => ({
+  ...block(reason),
+  cause: 'lost-restrictions',
+  values: names,
+});
+
 /** test/cli/usage-limits.long.test.ts counts these uses. */
 const spentUses = (lost: Restrictions): string =>
   `its usage limit is ${lost['usage-limit']}, and once that loss is accepted, each command spends up to 10 of its uses (40 of a key that signs), and more for listed files`;
@@ -57,7 +64,7 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
     `to move it without, set ${allowing(blocking, allowed)}`,
   ];
   return [
-    ...(blocking.length > 0 ? [block(reasons.filter(Boolean).join('; '))] : []),
+    ...(blocking.length > 0 ? [blockLosses(reasons.filter(Boolean).join('; '), blocking)] : []),
     ...(dropped ? [note(`arrives without the restriction ${dropped}, as allow-lost permits`)] : []),
     ...(accepted.includes('usage-limit') ? [note(spentUses(lost))] : []),
     ...(unread ? [note(`${unread} cannot be read, so the copy gets none, as allow-lost permits`)] : []),

@@ -91,7 +91,10 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     const library = (await referee.keyferry('home', ['migrate', '--dry-run'], migrateByLibrary))
       .json as Partial<MigrationDocument>;
     const counts = (tasks: readonly OpenTask[] = []) => tasks.map(({ what, count }) => `${what} ${count}`);
-    const due = openWork.filter(({ what, isDue }) => isDue && COUNTED.includes(what));
+    // A plan does not ask for the certificates that it finds in their folder.
+    const hasCertificates = plan.stages?.some(({ stage }) => stage === 'certificates');
+    const counted = COUNTED.filter((what) => what !== 'certificates' || !hasCertificates);
+    const due = openWork.filter(({ what, isDue }) => isDue && counted.includes(what));
     // Only a plan reads the listed files, so only it sees that somebody has overwritten one.
     const hasFileInTheWay = plan.stages?.some(({ noun, summary }) => noun === 'file' && summary.block > 0);
     // A check accepts equal KCVs for a key that is switched off, and a plan does not.

@@ -1,7 +1,7 @@
 /** Finds out whether a device refuses a type of secret keys, although it lists the mechanisms for that type. */
 import type { Finding } from '../../../device/adapter.ts';
-import { block, note } from '../../../device/kit/action.ts';
-import { allowing } from '../../../device/kit/lost-restrictions.ts';
+import { note } from '../../../device/kit/action.ts';
+import { allowing, blockLosses } from '../../../device/kit/lost-restrictions.ts';
 import { HMAC_TYPE, hasHmacType, losesHmacType } from '../../../keys/allowed-losses.ts';
 import type { KeyRecord } from '../../../keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
@@ -46,5 +46,5 @@ export async function typeFindings(token: Token, key: KeyRecord, allowLost?: str
   if (losesHmacType(key, allowLost)) return [note(`arrives as ${generic}, as allow-lost permits`)];
   if (!(await lacksHmacType(token, key))) return [];
   const way = `to move it as ${generic}, set ${allowing([HMAC_TYPE], allowLost)}`;
-  return [block(`${token.name} does not have the key type ${key.algorithm}; ${way}`)];
+  return [blockLosses(`${token.name} does not have the key type ${key.algorithm}; ${way}`, [HMAC_TYPE])];
 }

@@ -367,7 +367,7 @@ describe('where the user guide is silent', () => {
           names(args[4], CKA.WRAP_WITH_TRUSTED) ? refuse(CKR.TEMPLATE_INCONSISTENT) : real.C_UnwrapKey(...args),
       }),
     });
-    expect(await arrival(device, restricted)).toEqual(only('block', 'wrap-with-trusted'));
+    expect(await arrival(device, restricted)).toMatchObject(only('block', 'wrap-with-trusted'));
   });
 
   test.each([

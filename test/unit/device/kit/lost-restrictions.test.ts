@@ -46,7 +46,7 @@ async function preview(more: Readonly<Record<string, unknown>>, own: readonly Fi
 
 describe('a device that knows no restrictions', () => {
   it('blocks a key that has some, and names them', async () => {
-    expect(await preview({}, [note('own')])).toEqual([
+    expect(await preview({}, [note('own')])).toMatchObject([
       {
         level: 'block',
         reason: expect.stringContaining('cloud cannot give its copy the restriction copyable, end-date'),
@@ -56,7 +56,7 @@ describe('a device that knows no restrictions', () => {
   });
 
   it('blocks only those that the operator has not allowed', async () => {
-    expect(await preview({ 'allow-lost': 'copyable' })).toEqual([
+    expect(await preview({ 'allow-lost': 'copyable' })).toMatchObject([
       {
         level: 'block',
         reason: expect.stringContaining(
@@ -79,7 +79,7 @@ test('a package for a cloud needs the same permission', async () => {
   const of = { path: '/tmp/keyferry-no-package', service: 'google', like };
   const preview = async (more: Readonly<Record<string, unknown>>) =>
     (await device.preview('write-package', [{ ...of, ...more }], null))[0];
-  expect(await preview({})).toEqual([
+  expect(await preview({})).toMatchObject([
     {
       level: 'block',
       reason:
