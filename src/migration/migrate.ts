@@ -9,6 +9,7 @@ import { quotedPath } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { isCleared } from '../ledger/findings.ts';
 import { readLeaveList } from '../ledger/leave-list.ts';
+import { sizeOf } from '../plan-model/migration-plan.ts';
 import { isRetiring } from '../playbook/stages.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import { type Caller, withDevicePool } from '../session/caller.ts';
@@ -133,7 +134,9 @@ async function endWithPlan(command: Command, draft: MigrationDraft, signatures: 
   const parts = { ...partsOfPlan(draft), ...(document && { digest: document.digest, stages: document.stages }) };
   const ending = { ...endingOf(command, parts, signatures), foreseen: draft.foreseen };
   if (plan === undefined) return ending;
-  return out === undefined
+  // Nobody should sign a plan that starts no run.
+  const isIdle = !draft.planned.hasWork && plan.stages.every((stage) => sizeOf(stage) === 0);
+  return out === undefined || (isIdle && plan.head.quorum > 0)
     ? { ...ending, plan }
     : { ...ending, plan, progressOf: () => ({ writtenPlan: { path: out, head: plan.head } }) };
 }

@@ -65,7 +65,7 @@ export async function planMigration(
   planned.dropFinishedData();
 
   // A plan file names the signatures that it lacks by itself.
-  const isAsked = ({ kind }: Task): boolean => saved === undefined || kind !== 'signatures';
+  const isAsked = ({ kind }: Task): boolean => kind !== 'signatures' || (saved === undefined && planned.hasWork);
   const foreseen = foreseenBy(found, planned, stageTasks, given).filter(isAsked);
   // The words of the tasks need only the files of the migration, and no facts.
   const migration = await followedBy(work, new Ledger());

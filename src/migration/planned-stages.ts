@@ -70,6 +70,11 @@ export class PlannedStages {
     return [...this.#unrecorded.values()].reduce((sum, count) => sum + count, 0);
   }
 
+  /** False if no stage would start a run, whatever options the operator gives. */
+  get hasWork(): boolean {
+    return this.stages.some((stage) => expectsWork(this.statusOf(stage)) || this.consentFor(stage).isRereading);
+  }
+
   /** True for a cut-over that needs no plan, because the plan of its conversion has found each file in place. */
   isCutOverAlready({ name, input }: Stage): boolean {
     return name === 'cut-over' && this.#finished.has(input?.manifest);

@@ -145,7 +145,7 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
   if (!canSwitchOffKeys(from) && work.migration[WITHOUT_SWITCH_OFF] !== true)
     throw refuse(
       `keyferry cannot switch off the keys of a ${from.adapter} device, so ${NO_WARNING}`,
-      `To accept that risk, add this line to ${work.migration.file}: ${WITHOUT_SWITCH_OFF}: true`,
+      `To accept that risk, add this line to ${work.migration.file}:\n${WITHOUT_SWITCH_OFF}: true`,
     );
   if (skipWait && from.driver !== 'simulated')
     throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');

@@ -12,7 +12,15 @@ import type { Limits } from '../plan/plan-items.ts';
 import type { Pin } from '../plan/saved/pin.ts';
 import { lastingEffectLines } from '../plan-model/effects.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
-import { hasOwnPlaybook, itemName, newNameOf, type Plan, type PlanHead, type PlanItem } from '../plan-model/model.ts';
+import {
+  approverShortage,
+  hasOwnPlaybook,
+  itemName,
+  newNameOf,
+  type Plan,
+  type PlanHead,
+  type PlanItem,
+} from '../plan-model/model.ts';
 import { releaseField } from '../plan-model/release-field.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { workOf } from '../plan-model/work.ts';
@@ -286,6 +294,7 @@ export function stageDocument(
   const notable = notableNotes({ head, items }, noun);
   // The playbook in a saved plan has no file.
   const described = { ...head, playbookFile: (pinned?.pin.head ?? head).playbookFile };
+  const shortage = approverShortage(head);
   const first = [note ?? [], head.notable ?? []].flat();
   const notes = new KeyNotes(noun);
   for (const item of items) if (item.action === 'move') notes.add(itemName(item), item.notes);
@@ -316,6 +325,7 @@ export function stageDocument(
       0,
       ...[...head.prepare, ...head.each].map(({ id, quorum = 0 }) => (id === approvedStep ? 0 : quorum)),
     ),
+    ...(shortage && { approverShortage: shortage }),
     blocks: head.blocks,
     blocked: reasonsOf('block'),
     skipped: reasonsOf('skip'),

@@ -285,6 +285,14 @@ export interface PlanHead extends StoredWarnings {
   readonly onlyHere?: number;
 }
 
+/** Returns undefined if the devices file has enough approvers. Two names with the same key count as one. */
+export function approverShortage(head: PlanHead): { readonly present: number; readonly needed: number } | undefined {
+  const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
+  const needed = Math.max(0, ...steps.map(({ quorum = 0 }) => quorum));
+  const present = new Set(Object.values(head.approvers)).size;
+  return head.blocks.length > 0 && present < needed ? { present, needed } : undefined;
+}
+
 export const playbookFileText = ({ path, isShipped }: PlaybookFile): string =>
   isShipped ? `${basename(path)}, which comes with keyferry` : path;
 

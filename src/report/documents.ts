@@ -423,6 +423,8 @@ export interface StageDocument {
   readonly exposesPlaintext: boolean;
   /** The number of signatures that the run needs, or 0. */
   readonly quorum: number;
+  /** Only if the devices file has too few approvers for the stage. */
+  readonly approverShortage?: { readonly present: number; readonly needed: number } | undefined;
   /** The reasons why the plan as a whole cannot run. */
   readonly blocks: readonly string[];
   /** The most frequent reasons, each with some labels. */

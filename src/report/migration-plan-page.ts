@@ -89,7 +89,7 @@ function whatNeedsConsent({ head }: MigrationPlan, working: readonly SavedStage[
   );
   const approvers = Object.keys(head.approvers).join(', ');
   return [
-    ...(head.quorum === 0
+    ...(head.quorum === 0 || working.length === 0
       ? []
       : [`Before the run, ${head.quorum} of these approvers must sign the plan: ${approvers}.`]),
     ...[...exposed].map(

@@ -246,7 +246,10 @@ function evidence({ known, migration: { file, from, choices }, settled }: Situat
     );
   if (canRetireKeys(from) && !isRetired && settled.length > 0)
     before.push(
-      `To let keyferry retire destroy the old keys first, add this line to ${file}: ${WITHOUT_SWITCH_OFF}: true`,
+      `The old keys are not retired. To let keyferry destroy them first, add this line to ${file}:`,
+      `${WITHOUT_SWITCH_OFF}: true`,
+      `Then go on with: keyferry retire --step 2${resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`}`,
+      `Without that line, they stay on ${from.name}, and only the evidence is left.`,
     );
   if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);
   return { command: `evidence --all --key ${quotedPath(key)} --out ${quotedPath(unusedName(usual))}`, before };

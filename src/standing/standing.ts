@@ -17,7 +17,7 @@ import { isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
-import { mergeTasks, type Task } from './tasks.ts';
+import { mergeTasks, TASK_KINDS, type Task } from './tasks.ts';
 import { isLeftAlone, taskAbout, workingKeyTasks } from './working-keys.ts';
 
 export interface Standing {
@@ -50,7 +50,19 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const unstated = next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isLeftAlone(key, migration)) : [];
   const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
   const all = mergeTasks(tasks, [...working, ...taskAbout('last-statement', unstated)]);
-  return { migration, tasks: withRemedies(all, migration, { wave: next.wave }), next };
+  return {
+    migration,
+    tasks: withRemedies(all, migration, { wave: next.wave }),
+    next: withCutOver(next, all, migration),
+  };
+}
+
+/** The cut-over is a statement of people, so no command has its option before that task is due. */
+function withCutOver(next: NextCommand, tasks: readonly Task[], { to }: FollowedMigration): NextCommand {
+  const due = tasks.filter(({ isDue }) => isDue);
+  const onlyStatementsAreDue = due.length > 0 && due.every(({ kind }) => TASK_KINDS[kind].isStatement);
+  if (!onlyStatementsAreDue || !tasks.some(({ kind }) => kind === 'cut-over')) return next;
+  return { ...next, before: [...next.before, `When the applications use ${to.name}, give migrate --cut-over too.`] };
 }
 
 /** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */

@@ -79,15 +79,20 @@ const printedWidth = (text: string): number => displayWidth(text.replace(COLOUR,
  */
 const COMMAND = /(?<=: )(?:keyferry|openssl) .+$|^(?:keyferry console|login|quorum|user|key)(?: [\w-]+){0,2} --\w.*$/;
 
+/** A line of YAML at the end of a sentence, as in `write this under inputs in migration.yaml: extractable: true`. */
+const SETTING = /(?<=^|: )[a-z_-]+: (?:true|false|"[^"]*"|\{[^{}]*\})$/;
+
+const TO_COPY = RegExp(`${COMMAND.source}|${SETTING.source}`);
+
 /**
  * Breaks the text, which may have colours, at spaces into lines of at most `cells` cells. A longer word gets a line of
- * its own. A command stays on one line, so that it can be copied.
+ * its own. A command or a setting stays on one line, so that it can be copied.
  */
 export function wrapLines(text: string, cells: number): string[] {
   const lines: string[] = [];
   let line = '';
-  const command = COMMAND.exec(text)?.[0] ?? [];
-  for (const word of text.replace(COMMAND, '').trimEnd().split(' ').concat(command)) {
+  const command = TO_COPY.exec(text)?.[0] ?? [];
+  for (const word of text.replace(TO_COPY, '').trimEnd().split(' ').concat(command)) {
     const longer = line === '' ? word : `${line} ${word}`;
     if (line !== '' && printedWidth(longer) > cells) {
       lines.push(line);

@@ -83,6 +83,12 @@ export class ApprovalView {
     );
     await this.#screen.result(this.#planLine(request));
     if (request.state === 'approved') await this.#screen.next(runOfPlan(path, head));
+    else if (request.state === 'waiting') await this.#nextSignature(quotedPath(path), request.mayStillSign);
+  }
+
+  async #nextSignature(subject: string, [approver]: readonly string[]): Promise<void> {
+    if (approver === undefined) return;
+    await this.#screen.next(escapeControls(`approve ${subject} --as ${approver} --signature ${approver}.sig`));
   }
 
   #planLine({ state, digest, expires, approved, quorum, mayStillSign: open }: PlanApprovalDocument): string {
@@ -105,7 +111,7 @@ export class ApprovalView {
     await this.#screen.text(
       `  openssl dgst -sha256 -sign ${name}.key -out ${name}.sig ${escapeControls(quotedPath(first.file))}\n`,
     );
-    await this.#screen.next(`approve ${subject} --as ${name} --signature ${name}.sig`);
+    await this.#nextSignature(subject, [first.approver]);
   }
 
   /**
@@ -126,8 +132,10 @@ export class ApprovalView {
     await this.#screen.result(
       `${styles.green('Recorded:')} ${escapeControls(approver)} approves step ${escapeControls(request.step)}, ${Math.min(approvers.length, request.quorum)} of ${request.quorum}.`,
     );
-    if (isUnsigned(record)) await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
-    else if (to.isOwned) await this.#screen.result('The waiting process continues by itself.');
+    if (isUnsigned(record)) {
+      await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
+      await this.#nextSignature(to.run, mayStillSign(record, to.plan));
+    } else if (to.isOwned) await this.#screen.result('The waiting process continues by itself.');
     else {
       const keys = quantity(to.plan.summary.move, 'key');
       if (workOf(to.plan).kind === 'destroy')

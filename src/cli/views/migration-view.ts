@@ -14,6 +14,7 @@ import { BRIEF } from '../../standing/task-words.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
+import { showMissingApprovers } from './missing-approvers.ts';
 import { isShort as isShortOn, showEdit, showNumbered, showOpenWork, showWorkForPeople } from './next-view.ts';
 
 export interface MigrationViewOptions {
@@ -222,8 +223,12 @@ export async function showMigrationPlan(
       await (await import('./step-keys-view.ts')).showStepKeys(screen, keys, ({ unused }) =>
         stage === 'retire-2' && unused !== undefined ? RETIREMENT_STEPS.unused.will : (RETIREMENT_VERBS[stage] ?? will),
       );
+  await showMissingApprovers(screen, shortageIn(plan));
   await showAsks(screen, plan, options);
 }
+
+const shortageIn = ({ stages }: MigrationDocument): StageDocument['approverShortage'] =>
+  stages.find(({ approverShortage }) => approverShortage !== undefined)?.approverShortage;
 
 /** The stages with which a wave begins. */
 const FIRST_STAGES: readonly string[] = ['escrow', 'move', 'replace', 'replace-pairs'];
@@ -295,6 +300,7 @@ export async function showMigrationResult(
     ...(isPlanShown ? [] : appearedLines(result, styles)),
   ];
   if (lines.length > 0) await screen.result(lines.join('\n'));
+  if (!isPlanShown) await showMissingApprovers(screen, shortageIn(result));
   await showWorkForPeople(screen, result, { ...options, isWaiting: result.waitingFor.length > 0 });
 }
 

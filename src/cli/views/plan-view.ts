@@ -21,6 +21,7 @@ import { splitWarnings } from '../../plan-model/causes.ts';
 import { CANARY, effectLines, effectsOfItem } from '../../plan-model/effects.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import {
+  approverShortage,
   mechanismSentences,
   type Plan,
   type PlanDevice,
@@ -40,6 +41,7 @@ import type { Styles } from '../terminal/styles.ts';
 import type { Cell, Column } from '../terminal/table.ts';
 import { deviceKind } from './device-kind.ts';
 import { LABEL, labelOfItem, REASON_COLUMN, showTable } from './item-table.ts';
+import { showMissingApprovers } from './missing-approvers.ts';
 
 export interface PlanViewOptions {
   readonly json: boolean;
@@ -49,12 +51,12 @@ export interface PlanViewOptions {
   readonly verbose?: boolean;
 }
 
-export function printPlan(screen: Screen, plan: Plan, options: PlanViewOptions): Promise<void> {
-  if (options.json) return screen.json(planJson(plan));
+export async function printPlan(screen: Screen, plan: Plan, options: PlanViewOptions): Promise<void> {
+  if (options.json) return await screen.json(planJson(plan));
   const isShort = screen.width !== null && options.verbose !== true && !options.items;
-  return isShort
-    ? screen.result(shortPlan(plan, screen.styles).join('\n'))
-    : showWholePlan(screen, plan, options.items);
+  if (isShort) await screen.result(shortPlan(plan, screen.styles).join('\n'));
+  else await showWholePlan(screen, plan, options.items);
+  await showMissingApprovers(screen, approverShortage(plan.head));
 }
 
 /** Without `--items`, at most this many blocked and this many moving items are shown. */
