@@ -16,10 +16,13 @@ import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import { showMissingApprovers } from './missing-approvers.ts';
 import { isShort as isShortOn, showEdit, showNumbered, showOpenWork, showWorkForPeople } from './next-view.ts';
+import { shortenRepeated } from './shown-notes.ts';
 
 export interface MigrationViewOptions {
   /** The path of the migration's file. */
   readonly migration?: string;
+  /** The state directory, which remembers the notes that a terminal has shown. */
+  readonly home?: string;
   readonly cutOver?: boolean;
   readonly allowPlaintext?: boolean;
   /** For a plan file: what the migration was going to ask for when the plan was made. */
@@ -153,6 +156,20 @@ const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): st
 const noteLines = (notes: readonly string[], styles: Styles): string[] =>
   [...new Set(notes)].map((note) => `${styles.yellow('Note:')} ${escapeControls(note)}`);
 
+/** People sign a saved plan, and agree to the plan of a retirement, so those always have their whole notes. */
+async function notesToShow(
+  screen: Screen,
+  notes: readonly string[],
+  document: MigrationDocument,
+  options: MigrationViewOptions,
+): Promise<readonly string[]> {
+  const { migration, digest, standing, stages, runs } = document;
+  const isDecisive = runs.length === 0 && stages.length > 0 && (digest ?? standing) !== undefined;
+  const [{ width }, { home, verbose }] = [screen, options];
+  if (width === null || home === undefined || verbose || isDecisive) return notes;
+  return await shortenRepeated(notes, { home, migration, cells: width - 'Note: '.length });
+}
+
 /** Several stages can say the same about their keys, and the sentence then stands once. */
 function mergedNotes(sentences: readonly string[], stages: readonly StageDocument[]): readonly string[] {
   const counted = stages.flatMap(({ keyNotes = [] }) => keyNotes);
@@ -206,7 +223,7 @@ export async function showMigrationPlan(
     ...headLines(plan, styles, final),
     ...(work.length === 0 ? ['  There is nothing to do now.'] : work),
     ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
-    ...noteLines(isShort ? mergedNotes(notes, working) : notes, styles),
+    ...noteLines(await notesToShow(screen, isShort ? mergedNotes(notes, working) : notes, plan, options), styles),
     ...blockLines(plan, styles),
     ...skippedLines(plan, styles),
     ...appearedLines(plan, styles),
@@ -294,7 +311,7 @@ export async function showMigrationResult(
     ...(result.advice ?? []).map(escapeControls),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...(check?.grounds?.sentences ?? []),
-    ...noteLines(check?.notes.filter(isNew) ?? [], styles),
+    ...noteLines(await notesToShow(screen, check?.notes.filter(isNew) ?? [], result, options), styles),
     ...blockLines(result, styles).filter(isNew),
     ...skippedLines(result, styles),
     ...(isPlanShown ? [] : appearedLines(result, styles)),
