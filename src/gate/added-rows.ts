@@ -1,3 +1,5 @@
+/** Finds the rows that people have added only to the new manifest, because their files need keys too. */
+
 import type { FileStates, ManifestRows } from '../device/built-in/file-states.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';

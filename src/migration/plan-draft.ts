@@ -1,3 +1,5 @@
+/** Collects the plans of all stages into the plan file of a migration. */
+
 import { canCopyObjects, canReencryptFiles } from '../device/migration-abilities.ts';
 import { userLoss, usersIn } from '../keys/allowed-losses.ts';
 import { keptName, sharedText } from '../keys/compact-record.ts';

@@ -1,3 +1,5 @@
+/** Chooses the playbook of a stage, and has all changes that a migration makes to it. */
+
 import type { DeviceSettings } from '../device/adapter.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';

@@ -1,3 +1,5 @@
+/** Takes one step of the retirement for the keys of a migration that the check has cleared. */
+
 import { canRetireKeys, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { markClaims } from '../journal/device-claims.ts';

@@ -1,3 +1,5 @@
+/** Says which steps of a stored plan establish a fact, also for the plans of earlier releases. */
+
 import type { Fact } from '../device/action-spec.ts';
 import type { PlanHead, PlanStepLine } from './model.ts';
 

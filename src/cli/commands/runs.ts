@@ -1,3 +1,5 @@
+/** `keyferry runs` lists the runs of a state directory, and `runs prune` deletes old ones. */
+
 import { operatorError } from '../../errors/or-error.ts';
 import { runsIn } from '../../session/project/find-run.ts';
 import { ledgerIn } from '../../session/project/read-ledger.ts';

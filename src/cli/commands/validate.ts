@@ -1,3 +1,5 @@
+/** `keyferry validate` checks the operator's files without opening a device. */
+
 import { operatorError } from '../../errors/or-error.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { playbookWarnings } from '../../session/project/playbook-warnings.ts';

@@ -1,3 +1,5 @@
+/** Builds the parts of DER that certificates and CSRs share. */
+
 import { derElement, derInteger, TAG } from '../../encoding/der.ts';
 import type { KeyAttributes } from '../../keys/key-record.ts';
 

@@ -1,3 +1,5 @@
+/** Collects the files and the sentences for the evidence of a whole migration. */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groundsInWords } from '../../gate/grounds.ts';
 import { type AllRuns, allRunsCsv } from '../../report/all-runs.ts';

@@ -1,3 +1,5 @@
+/** Returns the texts that the approvers of a run must sign, and renews an expired request. */
+
 import { setTimeout as wait } from 'node:timers/promises';
 import { currentApprovals, isUnsigned, readApprovals, requestApproval } from '../../approvals/state.ts';
 import { type ApprovalRecord, statementText } from '../../approvals/statement.ts';

@@ -1,3 +1,5 @@
+/** Restores the outputs of the steps that a run has taken earlier. */
+
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import { Suspension } from '../calls/suspension.ts';

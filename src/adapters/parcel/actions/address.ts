@@ -1,3 +1,5 @@
+/** The actions that read the recipient's wrapping key from a folder, and compare it with its fingerprint. */
+
 import type { Outputs } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { type Keeper, keeperOf, readFingerprint } from '../../../keys/address-fingerprint.ts';

@@ -1,3 +1,5 @@
+/** The settings and the file descriptors with which the engine starts a device host. */
+
 import type { OpenPkcs11Options } from '../open-device.ts';
 
 /**
