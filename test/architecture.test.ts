@@ -100,6 +100,11 @@ describe('the architecture', () => {
     expect(formatFindings(checkCommentWidths(new Map(everything)))).toBe('');
   });
 
+  test('each source file begins with a comment', () => {
+    const without = [...sources('src')].filter(([, text]) => !/^(#!.*\n)?\/[*/]/.test(text));
+    expect(without.map(([path]) => path)).toEqual([]);
+  });
+
   test('only the built-in roles know the names of their actions', () => {
     const names = BUILT_IN_ROLES.flatMap((role) =>
       Object.keys(builtInSpecs(role, adapter)).map((action) => ({ whole: `${role}.${action}`, action })),
