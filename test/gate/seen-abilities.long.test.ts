@@ -64,6 +64,7 @@ const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none,
 
 test.each([
   ['a check', ['check']],
+  ['a plan', ['plan', ...STEP_3]],
   ['retire', ['retire', '--step', '3', '--yes']],
   ['a run for other keys', ['run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=other', '--yes']],
   ['a blocked run', ['run', 'retire-keys-2-stop-decrypting', '-i', 'prefix=', '--yes']],

@@ -23,6 +23,7 @@ import { placeOfProject } from '../project/find-project.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { recordWorkingKeys } from './record-refusal.ts';
 import type { ReadyRun } from './start-run.ts';
 
 export interface ListOptions {
@@ -122,6 +123,7 @@ export async function planFor(
       version: packageVersion(),
       onProgress: display.show,
     });
+    await recordWorkingKeys(options.home, { head, items }, bound.ledger);
     return { head: { ...head, project: placeOfProject(options) }, items };
   } finally {
     display.stop();

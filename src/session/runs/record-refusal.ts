@@ -11,6 +11,11 @@ import type { Plan } from '../../plan-model/model.ts';
 
 export async function recordRefusal(home: string, plan: Plan, ledger: Ledger): Promise<void> {
   await recordLostCopies(home, plan);
+  await recordWorkingKeys(home, plan, ledger);
+}
+
+/** A plan that nobody runs has seen these keys too. */
+export async function recordWorkingKeys(home: string, plan: Plan, ledger: Ledger): Promise<void> {
   const keys = plan.items.flatMap(({ source }) =>
     source.kind === 'key' && worksAgain(source.record, ledger) ? source.record : [],
   );
