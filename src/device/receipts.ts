@@ -64,6 +64,8 @@ export type SiteAnswer = Confirmation | NoConfirmation;
 /** This way needs no key pair, so it also works after the handover was closed. */
 export const ASK_AGAIN = 'run handover-6-ask here, and handover-7-answer at the other site';
 
+const IF_OLDER_FOLDER = 'if this folder lacks that question, ask again first';
+
 /**
  * Says why a receipt is not enough for the loss of the old key, or returns null. A copy can be lost after its receipt,
  * so the other site must have looked at it after `since`. It cannot have looked before `packedAt`.
@@ -74,10 +76,11 @@ export function whyStale(receipt: Confirmation, since: number, packedAt = 0): st
   const way = isAwaited ? 'run handover-7-answer at the other site' : ASK_AGAIN;
   if (examined === undefined)
     return (
-      'its receipt is from keyferry 0.5.0 or earlier, and does not say what the copy can do; ' +
+      'its receipt is from an earlier version of keyferry, and does not say what the copy can do; ' +
       `upgrade keyferry at the other site, then ${way}`
     );
-  if (isAwaited) return `the question of ${dayOf(unansweredSince)} has no answer for it yet; ${way}`;
+  if (isAwaited)
+    return `the question of ${dayOf(unansweredSince)} has no answer for it yet; ${way}; ${IF_OLDER_FOLDER}`;
   if (unansweredSince === undefined && Math.max(askedAt, Math.min(packedAt, outdatedAt)) >= since) return null;
   return `nobody was asked since ${dayOf(since)} whether its copy still exists; ${way}`;
 }

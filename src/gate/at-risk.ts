@@ -24,6 +24,8 @@ import { WhatStays } from './what-stays.ts';
 /** An older receipt does not prove that the other site still has the key. */
 const RECEIPT_DAYS = 30;
 
+export const receiptsSince = (now: number): number => now - RECEIPT_DAYS * DAY_MS;
+
 interface Surroundings {
   readonly context: GateContext;
   readonly stays: WhatStays;
@@ -89,7 +91,7 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
     others: stays.devices,
     renamed: renamedVersions(context, record, own),
     fresh: question.fresh,
-    confirmedSince: question.loss === 'use' ? undefined : options.now() - RECEIPT_DAYS * DAY_MS,
+    confirmedSince: question.loss === 'use' ? undefined : receiptsSince(options.now()),
     allowedLosses: [...(question.allowedLosses ?? []), ...writtenLosses],
   };
   const substitute = await substituteOf(context, question, search);

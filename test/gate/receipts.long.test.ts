@@ -1,5 +1,5 @@
 /** A receipt clears nothing that the same copy would not clear on a connected device. */
-import { cpSync, mkdirSync } from 'node:fs';
+import { cpSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -14,7 +14,7 @@ import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { questionOf, withGate } from './open-gate.ts';
 import { OPEN_NEEDS } from './open-needs.ts';
-import { openedHandover, stateOf, TwoSites } from './two-sites.ts';
+import { openedHandover, openHandover, stateOf, TwoSites } from './two-sites.ts';
 
 const opened = preparedOnce(openedHandover);
 const [AUTHORITY, WEB] = [new Authority('Real CA'), newPair()];
@@ -183,6 +183,50 @@ test('the newest answer counts, also against an older copy of the folder', async
   expect(await sites.check()).toMatch(/^exit 5.*has no answer for it yet/);
   await sites.answer();
   expect(await sites.check()).toMatch(CAN_GO);
+});
+
+test('an older copy of the folder does not hide that the copy has lost a use', async () => {
+  const sites = await handedOver();
+  const older = join(sites.berlin.dir, 'older');
+  cpSync(sites.stick, older, { recursive: true });
+  await sites.answer();
+  sites.rewriteReceipts((text) => text.replace('"decrypt"', '"encrypt"'));
+  expect(await sites.check()).toMatch(/^exit 5.*decrypt/);
+  cpSync(older, sites.stick, { recursive: true });
+  expect(await sites.check()).toMatch(/^exit 5.*its receipt is older/);
+});
+
+test('a "no" in a second handover holds against the receipt of the first', async () => {
+  const sites = await handedOver();
+  const first = join(sites.berlin.dir, 'first');
+  await sites.berlin.json(0, 'run', 'handover-4-close', '-i', 'name=h', '--yes');
+  renameSync(sites.stick, first);
+  await openHandover(sites.berlin);
+  await sites.handOver();
+  await sites.ask();
+  await loseCopy(sites);
+  expect(await sites.check()).toMatch(/^exit 5.*CANNOT CONFIRM/);
+  rmSync(sites.stick, { recursive: true });
+  renameSync(first, sites.stick);
+  expect(await sites.check()).toMatch(/^exit 5.*CANNOT CONFIRM/);
+});
+
+test('the receipt of a destroyed key still speaks for the certificate of its issuer', async () => {
+  const sites = await withCertifiedKey();
+  const { london } = sites;
+  await putCertificate(london, 'source', 'ca', AUTHORITY.root());
+  await sites.handOver();
+  for (const step of ['retire-keys-1-stop-encrypting', 'retire-keys-2-stop-decrypting'])
+    await london.json(0, 'run', step, '-i', 'prefix=', '--yes');
+  await atDay(31, async () => {
+    await sites.ask();
+    await sites.answer();
+    await london.json(4, 'run', 'retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna', '--yes');
+    await london.sign();
+    await london.json(0, 'resume');
+    expect(await sites.check()).toMatch(/^exit 0.*a receipt shows the same content/);
+  });
+  expect(await atDay(70, () => sites.check())).toMatch(/^exit 5.*nobody was asked/);
 });
 
 test('a renewed certificate must arrive, and packing it makes no old receipt recent', async () => {

@@ -15,10 +15,14 @@ export const stateOf = ({ dir }: MigrationFixture, device: string): string => jo
 export async function openedHandover(target = simulated('target', 'pkcs11')): Promise<MigrationFixture> {
   const devices = simulated('source', 'pkcs11') + target + folderEntry('parcel', 'stick', 'signing-key: anna.key');
   const berlin = new MigrationFixture(devices);
+  await openHandover(berlin);
+  return berlin;
+}
+
+export async function openHandover(berlin: MigrationFixture): Promise<void> {
   mkdirSync(join(berlin.dir, 'stick'), { mode: 0o700 });
   const screen = await screenOf(berlin, 'run', 'handover-1-open', '-i', 'name=h', '-i', 'folder=stick', '--yes');
   berlin.write('fingerprint.txt', /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(screen)?.[0] ?? screen);
-  return berlin;
 }
 
 export class TwoSites {

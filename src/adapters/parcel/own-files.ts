@@ -3,19 +3,19 @@
  * - Which files it has written. Lists name only these, so that nobody signs what others have put into the folder.
  * - The fingerprints of secrets that people can guess. The folder has them only sealed, so neither the side that packs
  *   nor a side that has closed the handover could compare such a key with its file.
- * - The denials that it has read. An older copy of the folder still has the receipts, with valid signatures.
+ * - The answers that it has read. An older copy of the folder, or the folder of an earlier handover, still has earlier
+ *   receipts with valid signatures.
  */
 
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { onlyCopy } from '../../keys/compact-record.ts';
+import { onlyCopy, sharedText } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
 import type { Ending } from './contents.ts';
-import { answerText, type Denial, parseAnswer } from './receipt-file.ts';
 
 async function append(path: string, lines: readonly string[]): Promise<void> {
   try {
@@ -107,34 +107,61 @@ export class KnownFingerprints {
   }
 }
 
-export class KnownDenials {
+/** An answer of the other site. Its texts are short digests, because there is one answer for each key. */
+export interface SeenAnswer {
+  /** The name of the old key. */
+  readonly key: string;
+  readonly parcel: string;
+  /** Tells keys with one name apart, but only within one parcel, because each parcel has its own salt. */
+  readonly material: string;
+  /** The device that has the copy, or `DENIED`. */
+  readonly holder: string;
+  /** Milliseconds since the epoch, by the clock of the other site. */
+  readonly at: number;
+  /** When this side has first read the answer, by its own clock. */
+  readonly readAt: number;
+}
+
+export const DENIED = 'denied';
+
+const isSameSubject = (one: SeenAnswer, other: SeenAnswer): boolean =>
+  one.parcel === other.parcel && one.material === other.material && one.holder === other.holder;
+
+/** All parcels of a state directory share this file. */
+export class SeenAnswers {
   readonly #path: string;
-  #byFile: Map<string, Denial> | undefined;
+  #byKey: Map<string, readonly SeenAnswer[]> | undefined;
 
-  /** `parcel`: the serial number of the parcel. */
-  constructor(home: string, parcel: string) {
-    this.#path = join(home, 'parcels', `${parcel}.denials.txt`);
+  constructor(home: string) {
+    this.#path = join(home, 'parcels', 'answers.txt');
   }
 
-  /** Keeps only a denial that is newer than the known one. */
-  async add(denial: Denial): Promise<void> {
-    if (denial.at <= (this.of(denial.file)?.at ?? 0)) return;
-    await append(this.#path, [answerText(denial)]);
-    this.#read().set(denial.file, denial);
+  async add(answer: SeenAnswer): Promise<void> {
+    const { key, parcel, material, holder, at, readAt } = answer;
+    if (this.about(key).some((known) => isSameSubject(known, answer) && known.at === at)) return;
+    await append(this.#path, [`${at} ${readAt} ${key} ${parcel} ${material} ${holder}`]);
+    keepAnswer(this.#read(), answer);
   }
 
-  of(file: string): Denial | undefined {
-    return this.#read().get(file);
+  about(key: string): readonly SeenAnswer[] {
+    return this.#read().get(key) ?? [];
   }
 
-  #read(): Map<string, Denial> {
-    if (this.#byFile !== undefined) return this.#byFile;
-    const byFile = new Map<string, Denial>();
-    for (const text of textOf(this.#path).split(/^(?=keyferry-)/m)) {
-      const answer = parseAnswer(`${text.trim()}\n`);
-      if (answer?.kind === 'denial') byFile.set(answer.file, answer);
-    }
-    this.#byFile = byFile;
-    return byFile;
+  #read(): Map<string, readonly SeenAnswer[]> {
+    if (this.#byKey !== undefined) return this.#byKey;
+    const byKey = new Map<string, readonly SeenAnswer[]>();
+    const rows = textOf(this.#path).matchAll(/^(\d+) (\d+) (\S+) (\S+) (\S+) (\S+)$/gm);
+    for (const [, at, readAt, key = '', parcel = '', material = '', holder = ''] of rows)
+      keepAnswer(byKey, { key, parcel, material, holder, at: Number(at), readAt: Number(readAt) });
+    this.#byKey = byKey;
+    return byKey;
   }
+}
+
+function keepAnswer(byKey: Map<string, readonly SeenAnswer[]>, answer: SeenAnswer): void {
+  const others = byKey.get(answer.key)?.filter((known) => !isSameSubject(known, answer)) ?? [];
+  byKey.set(
+    answer.key,
+    others.concat({ ...answer, parcel: sharedText(answer.parcel), holder: sharedText(answer.holder) }),
+  );
 }

@@ -44,7 +44,7 @@ import {
 } from './contents.ts';
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
-import { KnownDenials, KnownFingerprints, OwnFiles } from './own-files.ts';
+import { KnownFingerprints, OwnFiles, SeenAnswers } from './own-files.ts';
 import { PackedObjects } from './packed-objects.ts';
 import { isBackupReadme, README_FILE } from './readme.ts';
 
@@ -77,7 +77,7 @@ export class Parcel implements ActingConnection {
   readonly keepsRestrictions = true;
   readonly hasSigners: boolean;
   readonly canSign: boolean;
-  readonly denials: KnownDenials;
+  readonly seenAnswers: SeenAnswers;
   readonly #settings: ParcelSettings;
   readonly #own: OwnFiles;
   readonly #known: KnownFingerprints;
@@ -101,7 +101,7 @@ export class Parcel implements ActingConnection {
     this.serial = `parcel-${derive('serial', this.spki)}`;
     this.#own = new OwnFiles(settings.home, this.serial);
     this.#known = new KnownFingerprints(settings.home, this.serial);
-    this.denials = new KnownDenials(settings.home, this.serial);
+    this.seenAnswers = new SeenAnswers(settings.home);
     this.salts = { fingerprint: derive('salt', this.spki) };
   }
 

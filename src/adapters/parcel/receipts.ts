@@ -63,20 +63,10 @@ function signedAnswer(receipts: Contents, name: string): Receipt | Denial | null
 }
 
 /** Returns the answer for this file if it was signed by somebody of the other place, or null. */
-export async function answerFor(parcel: Parcel, packed: Packed): Promise<Receipt | Denial | null> {
+export function answerFor(parcel: Parcel, packed: Packed): Receipt | Denial | null {
   const answer = signedAnswer(parcel.receipts(), receiptName(packed));
   if (answer?.file !== packed.file) return null;
-  if (answer.kind === 'denial') {
-    await parcel.denials.add(answer);
-    return answer;
-  }
-  if (answer.sha256 !== packed.sha256) return null;
-
-  const denial = parcel.denials.of(packed.file);
-  if (denial === undefined) return answer;
-  // The answer to a later question is newer, whatever the clock of the other site says.
-  const answersLater = answer.answers !== denial.answers && answer.answers === askedQuestion(parcel)?.number;
-  return answersLater || answer.at > denial.at ? answer : denial;
+  return answer.kind === 'denial' || answer.sha256 === packed.sha256 ? answer : null;
 }
 
 const EARLIER_ANSWERS = new WeakMap<Contents, ReadonlySet<string | null>>();

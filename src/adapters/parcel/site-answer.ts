@@ -1,10 +1,12 @@
 /** Finds the newest answer of the other site about an old key. An answer is about material, never about a name. */
+import { hash } from 'node:crypto';
 import { ASK_AGAIN, type SiteAnswer } from '../../device/receipts.ts';
 import { dayOf } from '../../encoding/quantities.ts';
 import { type FingerprintMethod, sameFingerprint } from '../../keys/fingerprint.ts';
-import type { AttributeName, KeyRef } from '../../keys/key-record.ts';
+import { type AttributeName, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { type Packed, revisionOf } from './key-index.ts';
+import { DENIED, type SeenAnswer } from './own-files.ts';
 import type { Parcel } from './parcel.ts';
 import type { Denial, Receipt } from './receipt-file.ts';
 import { answerFor, askedQuestion, isAnsweredByEarlierRelease, questionIn } from './receipts.ts';
@@ -58,16 +60,43 @@ interface Answered {
  * The other site answers for the newest revision, so an older one counts only until that one has an answer. A key that
  * is switched off may fit the files of several materials. The gate then compares it with the confirmed one.
  */
-async function newestAnswer(parcel: Parcel, files: readonly Packed[]): Promise<Answered | undefined> {
+function newestAnswer(parcel: Parcel, files: readonly Packed[]): Answered | undefined {
   const all: Answered[] = [];
   for (const packed of files) {
-    const answer = await answerFor(parcel, packed);
+    const answer = answerFor(parcel, packed);
     if (answer !== null) all.push({ packed, answer });
   }
   const byMaterial = groupBy(all, ({ packed }) => parcel.fingerprintIn(packed)?.value);
   const newest = [...byMaterial.values()].flatMap(([first]) => first ?? []);
   newest.sort((one, other) => other.answer.at - one.answer.at);
   return newest.find(({ answer }) => answer.kind === 'receipt') ?? newest[0];
+}
+
+const markOf = (text = ''): string => hash('sha256', text, 'base64url').slice(0, 12);
+
+/** Returns a newer answer about the key that this side has read, in any folder. Otherwise it remembers this one. */
+async function newerAnswer(parcel: Parcel, old: KeyRef, { packed, answer }: Answered): Promise<SeenAnswer | undefined> {
+  const own: SeenAnswer = {
+    key: markOf(locatorName(old.locator)),
+    parcel: markOf(parcel.serial),
+    material: markOf(parcel.fingerprintIn(packed)?.value),
+    holder: answer.kind === 'denial' ? DENIED : markOf(answer.device),
+    at: answer.at,
+    readAt: Date.now(),
+  };
+  // A key can go to several sites, whose receipts do not replace each other. A denial names no device.
+  const mayBeAboutCopy = (seen: SeenAnswer): boolean =>
+    (seen.parcel !== own.parcel || seen.material === own.material) && [DENIED, own.holder].includes(seen.holder);
+  // The answer to a later question is newer, whatever the clock of the other site says.
+  const wasAskedAfter = ({ readAt }: SeenAnswer): boolean => {
+    const asked = askedQuestion(parcel);
+    return asked !== null && asked.number === answer.answers && asked.askedAt > readAt;
+  };
+  const newer = parcel.seenAnswers
+    .about(own.key)
+    .find((seen) => mayBeAboutCopy(seen) && seen.at > own.at && !wasAskedAfter(seen));
+  if (newer === undefined) await parcel.seenAnswers.add(own);
+  return newer;
 }
 
 const WAY_AFTER_NO = `if the copy is lost, roll back any retirement and hand it over again; otherwise ${ASK_AGAIN}`;
@@ -79,7 +108,7 @@ const denied = (reason: string): SiteAnswer => ({ isConfirmed: false, isDenied: 
 export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnswer | string> {
   const files = filesOf(parcel, old);
   if (typeof files === 'string') return files;
-  const answered = await newestAnswer(parcel, files);
+  const answered = newestAnswer(parcel, files);
   const problem = (answered?.packed ?? files[0])?.problem;
   if (problem) return no(`its file in ${parcel.folder} does not count: ${problem}`);
   if (!parcel.hasSigners)
@@ -91,11 +120,18 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
     );
 
   const { packed, answer } = answered;
+  const newer = await newerAnswer(parcel, old, answered);
   if (answer.kind === 'denial')
     return denied(
       `the other site could not confirm its copy; ${WAY_AFTER_NO}; ` +
         `it answered on ${dayOf(answer.at)}: ${answer.reason}`,
     );
+  if (newer?.holder === DENIED)
+    return denied(
+      `the other site could not confirm its copy on ${dayOf(newer.at)}, after this receipt; ${WAY_AFTER_NO}`,
+    );
+  if (newer !== undefined)
+    return no(`its receipt is older than one of ${dayOf(newer.at)}; bring the newest folder, or ${ASK_AGAIN}`);
 
   // A question that only the folder knows can hold a key back, but only one of this side makes a receipt recent.
   const asked = askedQuestion(parcel);

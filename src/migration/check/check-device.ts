@@ -14,6 +14,7 @@ import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { receiptsSince } from '../../gate/at-risk.ts';
 import { isPretence, pretenceOf } from '../../gate/find-substitute.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { Gate } from '../../gate/gate.ts';
@@ -137,8 +138,17 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
         elsewhere.set(contentOf(object), escrow);
   const job = hasIssuers ? await import('../../gate/certificate-folder.ts') : undefined;
   const fileOf = await job?.keptCertificates(ledger.choicesOf(serial));
+  const receipts =
+    hasIssuers && holders.length < others.length ? await import('../../gate/confirmed-issuers.ts') : undefined;
+  const confirmed = await receipts?.confirmedIssuers(old, others, ledger, receiptsSince(at));
+  const outsideOfDevices = (object: OtherObject): CheckResult => {
+    const [file, lack] = [fileOf?.(object), confirmed?.get(object.digest)];
+    if (file !== undefined) return { finding: 'same', reason: `the same content is in ${file}` };
+    if (lack === null) return { finding: 'same', reason: 'a receipt shows the same content at the other site' };
+    return { finding: 'only-here', reason: lack ?? 'no other device has the same content' };
+  };
   const judgeObject = (object: OtherObject) =>
-    check.judgeObject(object, elsewhere.get(contentOf(object)), fileOf?.(object));
+    check.judgeObject(object, elsewhere.get(contentOf(object)), outsideOfDevices(object));
   for await (const object of inOrder(lone, OBJECTS_AT_ONCE, judgeObject))
     onProgress(objects.push(object), total + lone.length);
   const isComplete = isWholeList(listed);
@@ -367,7 +377,11 @@ class Check {
       : { ...result, blocked, reason: `${result.reason}; the last plan has blocked it: ${blocked}` };
   }
 
-  async judgeObject(listed: OtherObject, holder: BoundDevice | undefined, file?: string): Promise<CheckedObject> {
+  async judgeObject(
+    listed: OtherObject,
+    holder: BoundDevice | undefined,
+    withoutHolder: CheckResult,
+  ): Promise<CheckedObject> {
     const { owners: _owners, parts: _parts, certifiedKeys: _certifiedKeys, bonds: _bonds, problem, ...object } = listed;
     const { old, ledger } = this.#options;
     const result = ((): CheckResult => {
@@ -376,9 +390,7 @@ class Check {
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
       if (object.digest === null)
         return { finding: 'unreadable', reason: problem ?? 'the device does not show its content' };
-      if (holder === undefined && file !== undefined)
-        return { finding: 'same', reason: `the same content is in ${file}` };
-      if (holder === undefined) return { finding: 'only-here', reason: 'no other device has the same content' };
+      if (holder === undefined) return withoutHolder;
       if (isPretence(old, holder)) return { finding: 'simulated', reason: pretenceOf(holder) };
       return { finding: 'same', reason: `the same content is on ${holder.settings.name}` };
     })();

@@ -19,6 +19,7 @@ const JOBS = [
   'src/formats/cloud-packages/',
   'src/journal/postgres/',
   'src/gate/certificate-folder.ts',
+  'src/gate/confirmed-issuers.ts',
   'src/gate/added-rows.ts',
   'src/gate/copy-trials.ts',
   'src/gate/examine-copy.ts',
