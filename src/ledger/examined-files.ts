@@ -17,7 +17,7 @@ export interface CheckedFiles {
   readonly open: readonly string[];
   /** The migrations and manifests that could not be read. Nobody knows which files they name. */
   readonly unreadable: readonly string[];
-  /** Maps each file that a finding names to a digest of its size and its first bytes. */
+  /** Maps each open file, and each file that a finding names, to a digest of its size and its first bytes. */
   readonly marks: Readonly<Record<string, string | undefined>>;
 }
 
@@ -28,11 +28,11 @@ function markOf(path: string): string | undefined {
   let file: number | undefined;
   try {
     file = openRegularFile(path);
-    const block = Buffer.alloc(MARKED_BYTES);
-    readSync(file, block);
+    const block = Buffer.allocUnsafe(MARKED_BYTES);
+    const length = readSync(file, block);
     return createHash('sha256')
       .update(`${fstatSync(file).size} `)
-      .update(block)
+      .update(block.subarray(0, length))
       .digest('base64url')
       .slice(0, 16);
   } catch {
@@ -70,11 +70,12 @@ export class ExaminedFiles {
 
   /** `named` are the files that the findings of this check name. */
   describe(named: ReadonlySet<string>): CheckedFiles {
+    const open = [...this.#listed].filter((path) => this.#ledger.files.placeOf(path) !== 'in-place');
     return {
       folder: this.#folder,
-      open: [...this.#listed].filter((path) => this.#ledger.files.placeOf(path) !== 'in-place'),
+      open,
       unreadable: this.#unreadable,
-      marks: Object.fromEntries([...named].map((path) => [path, markOf(path)])),
+      marks: Object.fromEntries([...open, ...named].map((path) => [path, markOf(path)])),
     };
   }
 
@@ -82,8 +83,8 @@ export class ExaminedFiles {
   missed(theirs: CheckedFiles, host: string, named: string | undefined): string | undefined {
     if (named !== undefined && !this.#hasSame(named, theirs, host)) return named;
     if (!this.#missed.has(theirs)) {
-      const unlisted = theirs.open.find((path) => this.#placesOf(path, theirs).length === 0);
-      this.#missed.set(theirs, theirs.unreadable[0] ?? unlisted);
+      const unexamined = theirs.open.find((path) => !this.#hasSame(path, theirs, host));
+      this.#missed.set(theirs, theirs.unreadable[0] ?? unexamined);
     }
     return this.#missed.get(theirs);
   }

@@ -199,6 +199,11 @@ test.each([
     5,
     (two: MigrationFixture) => two.write(MANIFEST, HEADING + encryptFile(two, 'a.bin') + encryptFile(two, 'b.bin')),
   ],
+  [
+    'other content in the second file',
+    5,
+    (two: MigrationFixture) => editFile(two, MANIFEST, /b\.bin.*\n/, encryptFile(two, 'b.bin')),
+  ],
   ['only the first file', 5, (two: MigrationFixture) => editFile(two, MANIFEST, /b\.bin.*\n/, '')],
 ])('a check after the conversion of %s exits with %i', async (_name, code, change) => {
   const { one, two, journal } = await withObjection();
