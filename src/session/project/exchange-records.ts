@@ -88,8 +88,13 @@ async function stampsOf(home: string): Promise<ReadonlyMap<string, string>> {
 
 export const stampOfLedger = async (home: string): Promise<string> => [...(await stampsOf(home))].join();
 
-const digestOf = (name: string, content: Uint8Array): string =>
-  createHash('sha256').update(name).update(content).digest('hex').slice(0, 16);
+const hashOf = (content: Uint8Array): Buffer => createHash('sha256').update(content).digest();
+
+/** Two computers can bring the same check from a copied folder. Each gets a version, and replaces only its own. */
+function digestOf({ name, host, home }: Pick<RecordVersion, 'name' | 'host' | 'home'>, hash: Buffer): string {
+  const origin = name.startsWith('check-') ? [name, host, home] : [name];
+  return createHash('sha256').update(JSON.stringify(origin)).update(hash).digest('hex').slice(0, 16);
+}
 
 class RecordCopies {
   readonly #home: string;
@@ -118,10 +123,14 @@ class RecordCopies {
     }
     const content = wholeLines(await readFile(join(this.#home, 'ledger', name)));
     if (content === null) return;
-    const digest = digestOf(name, content);
-    this.#own[name] = { digest, stamp };
-    const known = this.#versions.get(digest);
-    const version = known ?? { digest, name, host: hostname(), home: resolve(this.#home), isReplaced: false };
+    const hash = hashOf(content);
+    const origin = { name, host: hostname(), home: resolve(this.#home) };
+    const fitting = [...this.#versions.values()].filter(
+      (each) => each.name === name && each.digest === digestOf(each, hash),
+    );
+    const known = fitting.find(({ digest }) => digest === earlier?.digest) ?? fitting[0];
+    const version = known ?? { digest: digestOf(origin, hash), ...origin, isReplaced: false };
+    this.#own[name] = { digest: version.digest, stamp };
     if (!version.isReplaced) await this.#addCopy(version, content);
     // A known version was restored from a backup, and must not replace a newer one.
     const previous = known === undefined ? this.#versions.get(earlier?.digest ?? '') : undefined;
@@ -177,7 +186,7 @@ class RecordCopies {
 }
 
 function requireIntact({ name, digest, host, home }: RecordVersion, content: Uint8Array): Uint8Array {
-  if (FILE_NAME.test(name) && digestOf(name, content) === digest) return content;
+  if (FILE_NAME.test(name) && digestOf({ name, host, home }, hashOf(content)) === digest) return content;
   throw new KeyferryError('journal-damaged', `The shared record ${digest} from ${host}:${home} is damaged.`, {
     hint: 'Delete its row from the table keyferry.records. Then run a command with --journal on that computer.',
   });

@@ -157,6 +157,19 @@ test('of two checks that have not known each other, the objection counts', async
   for (const each of [one, two]) expect(await screenOf(each, 'overview', ...journal)).toContain('found 1 of 1 object');
 });
 
+test('a copy from before the database does not take back the check of its original', async () => {
+  const { one, journal } = await twoComputers(STATED);
+  await one.migrate(0);
+  one.write(MANIFEST, HEADING + encryptFile(one, 'a.bin'));
+  one.describe(LISTED);
+  await one.json(5, 'check');
+  const copy = MigrationFixture.copyOf(one.dir);
+  copy.describe(STATED);
+  await copy.json(0, 'check', ...journal);
+  await one.json(0, 'runs', ...journal);
+  expect(await copy.json(5, 'check', ...journal)).toMatchObject({ counts: { objected: 1 } });
+});
+
 test('a signed destruction keeps the key of a file that only another computer lists', async () => {
   const { one, two } = await withObjection(async (computer, journal) => {
     for (const step of [1, 2]) await computer.retire(0, step, ...journal);
