@@ -21,8 +21,8 @@ async function withKey(type = 'ec-p256'): Promise<MigrationFixture> {
 }
 
 describe.each([true, false])('a saved plan (it names its project: %s)', (namesProject) => {
-  async function savePlan(fixture: MigrationFixture): Promise<void> {
-    await fixture.migrate(0, '--out', PLAN);
+  async function savePlan(fixture: MigrationFixture, ...args: readonly string[]): Promise<void> {
+    await fixture.migrate(0, '--out', PLAN, ...args);
     if (namesProject) return;
     const { head, stages, ...rest } = await readMigrationPlan(join(fixture.dir, PLAN));
     for (const { plan } of stages) Reflect.deleteProperty(plan.head, 'project');
@@ -53,6 +53,25 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
       '-y',
       ...CONSENTS,
     );
+  });
+
+  test('does not replace the files above a migration in a subfolder', async () => {
+    const [original, file] = [await withListedFiles(), 'waves/first.yaml'];
+    editFile(original, 'migration.yaml', MANIFEST, `../${MANIFEST}`);
+    mkdirSync(join(original.dir, 'waves'));
+    renameSync(join(original.dir, 'migration.yaml'), join(original.dir, file));
+    await savePlan(original, '-m', file);
+    const screen = await screenOf(
+      MigrationFixture.copyOf(original.dir),
+      'migrate',
+      PLAN,
+      '-m',
+      file,
+      '-y',
+      ...CONSENTS,
+    );
+    expect(screen).toMatch(REFUSED);
+    expect(screen).toContain(`Run the plan in ${original.dir}.`);
   });
 
   test.each(['before', 'after'])('does not create the former folder again, if it moves %s the CSRs', async (when) => {

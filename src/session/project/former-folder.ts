@@ -4,7 +4,7 @@
  */
 
 import { existsSync, realpathSync } from 'node:fs';
-import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { sharedFile } from '../../journal/shared-file.ts';
 import { isInside } from '../../ledger/moved-manifest.ts';
@@ -22,22 +22,54 @@ import { withRecord } from './read-run.ts';
 interface Command {
   readonly options: SessionOptions;
   /** Only for `migrate`. */
-  readonly migration?: Migration;
+  readonly migration?: Migration | undefined;
   /** Takes the place of the usual advice. */
   readonly hint?: string;
 }
 
+/** The folder of a project when its plan was made, and now. */
+interface Move {
+  readonly former: string;
+  readonly today: string;
+}
+
 /** `plan` has only the items that are still to be done. Throws `usage`. */
 export function requireOwnFolder(plan: Plan, playbook: Playbook, command: Command): void {
+  const [write] = foreignWrites(plan, playbook, command);
+  if (write !== undefined) throw refusal(write.path, write, command);
+}
+
+function* foreignWrites(plan: Plan, playbook: Playbook, command: Command): Iterable<Move & { readonly path: string }> {
   const today = realPath(placeOfProject(command.options).folder);
   if (plan.head.project !== undefined && realPath(plan.head.project.folder) === today) return;
+  const outer = outerMoves(plan.head, command.migration);
   const harmless = new Set<string>();
   for (const path of writtenPaths(plan, playbook)) {
     if (!isAbsolute(path) || harmless.has(dirname(path))) continue;
     const former = formerFolder(path, plan.head, today, command);
-    if (former !== undefined && belongsTo(realPath(former), path, today)) throw refusal(path, former, today, command);
-    if (plan.head.project !== undefined && former !== undefined) harmless.add(dirname(path));
+    const moves = former === undefined ? outer : [...outer, { former, today }];
+    const move = moves.find((each) => belongsTo(realPath(each.former), path, each.today));
+    if (move !== undefined) yield { ...move, path };
+    else if (plan.head.project !== undefined && former !== undefined) harmless.add(dirname(path));
   }
+}
+
+const namedPaths = (migration: Migration | undefined): readonly string[] =>
+  [migration?.requests, migration?.data, migration?.deks].flatMap((each) => each ?? []);
+
+/** A migration in a subfolder names files above it. If they have moved with it, the project reaches up to them. */
+function outerMoves({ inputs }: PlanHead, migration: Migration | undefined): readonly Move[] {
+  if (migration === undefined) return [];
+  const folder = dirname(resolve(migration.file));
+  const planned = Object.values(inputs).map(String);
+  const outside = namedPaths(migration).filter((path) => !isInside(folder, path) && !planned.includes(path));
+  return outside.flatMap((path) => {
+    let root = folder;
+    while (!isInside(root, path)) root = dirname(root);
+    const ending = sep + relative(root, path);
+    const namesakes = planned.filter((each) => each.endsWith(ending));
+    return namesakes.map((each) => ({ former: each.slice(0, -ending.length) || sep, today: realPath(root) }));
+  });
 }
 
 /** For an unfinished run of a saved plan. A run follows its project, unless it has its journal in a database. */
@@ -80,7 +112,7 @@ const PROJECT_FILES = [USUAL_MIGRATION, 'devices.yaml', '.keyferry'];
 function guessedFolder(path: string, head: PlanHead, today: string, { migration }: Command): string | undefined {
   if (isInside(today, realPath(path))) return undefined;
   const planned = Object.values(head.inputs);
-  const named = [migration?.requests, migration?.data, migration?.deks].flatMap((each) => each ?? []);
+  const named = namedPaths(migration);
   if (named.some((each) => planned.includes(each))) return undefined;
   const places = named.map((each) => relative(dirname(resolve(migration?.file ?? '')), each));
   for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder)) {
@@ -99,7 +131,7 @@ function hasCounterpart(path: string, former: string, today: string): boolean {
   return PROJECT_FILES.some((name) => existsSync(join(former, name)) && existsSync(join(today, name)));
 }
 
-function refusal(path: string, former: string, today: string, { migration, hint }: Command): KeyferryError {
+function refusal(path: string, { former, today }: Move, { migration, hint }: Command): KeyferryError {
   const back = existsSync(former) ? `Run the plan in ${former}` : `Move the project back to ${former}`;
   const planning = migration === undefined ? 'keyferry plan PLAYBOOK --out FILE' : 'keyferry migrate --out FILE';
   return new KeyferryError(
