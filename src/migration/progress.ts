@@ -176,8 +176,6 @@ export async function resumeOwnRuns(
       await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
       continue;
     }
-    if (digest !== undefined)
-      await (await import('../session/project/former-folder.ts')).requireOwnFolderOfRun(run, work);
     const isOutdated = isConverting(stage) && (await hasTouchedFiles(options.home, run));
     if (isOutdated)
       await caller.notice(

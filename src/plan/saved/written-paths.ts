@@ -9,10 +9,12 @@ import { isTemplateKnown, mayRun, templateReferences, templateValue } from '../s
 
 export function* writtenPaths({ head: { inputs }, items }: Plan, playbook: Playbook): Iterable<string> {
   const common = { inputs, steps: {} };
-  for (const step of playbook.each.filter((each) => writtenArguments(each).length > 0))
+  for (const step of playbook.each.filter(writesFiles))
     for (const item of items) yield* pathsOf(step, scopeOf(item, common, playbook));
   for (const step of [...playbook.prepare, ...playbook.afterEach, ...playbook.finally]) yield* pathsOf(step, common);
 }
+
+export const writesFiles = (step: Step): boolean => writtenArguments(step).length > 0;
 
 function scopeOf({ source }: PlanItem, common: Scope, { over }: Playbook): Scope {
   if (source.kind === 'file') return { item: itemScope(source), ...common };

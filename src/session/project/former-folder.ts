@@ -1,30 +1,27 @@
 /**
  * A saved plan has the absolute paths that people have reviewed. If its project was copied or moved since, some of them
  * lead into the former folder. This guard refuses a plan that would write there, for `migrate` and for `run`.
+ * A run with its journal in a database keeps its paths too, and has the same guard.
  */
 
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { sharedFile } from '../../journal/shared-file.ts';
+import type { ItemState } from '../../journal/entry.ts';
+import type { Journal } from '../../journal/journal.ts';
 import { isInside } from '../../ledger/moved-manifest.ts';
-import { writtenPaths } from '../../plan/saved/written-paths.ts';
-import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
-import type { Migration } from '../../playbook/migration-file.ts';
+import { writesFiles, writtenPaths } from '../../plan/saved/written-paths.ts';
+import { migrationOf, type Plan, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
+import { type Migration, readMigration } from '../../playbook/migration-file.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import { openHome } from '../../storage/home.ts';
 import type { SessionOptions } from '../caller.ts';
-import { pinnedPlaybook } from '../runs/bound-playbook.ts';
-import { placeOfProject } from './find-project.ts';
+import { placeOfProject, usualMigration } from './find-project.ts';
 import { USUAL_MIGRATION } from './read-migration.ts';
-import { withRecord } from './read-run.ts';
 
 interface Command {
   readonly options: SessionOptions;
   /** Only for `migrate`. */
   readonly migration?: Migration | undefined;
-  /** Takes the place of the usual advice. */
-  readonly hint?: string;
 }
 
 /** The folder of a project when its plan was made, and now. */
@@ -72,19 +69,53 @@ function outerMoves({ inputs }: PlanHead, migration: Migration | undefined): rea
   });
 }
 
-/** For an unfinished run of a saved plan. A run follows its project, unless it has its journal in a database. */
-export async function requireOwnFolderOfRun(run: string, command: Command): Promise<void> {
-  const { options } = command;
-  if (sharedFile(await (await openHome(options.home)).runDir(run)) === null) return;
-  await withRecord(options.home, run, async (record) => {
-    const items: PlanItem[] = [];
-    for await (const { item } of record.items(['pending'])) items.push(item);
-    const back = `To continue it with those paths, type: keyferry resume ${run}`;
-    requireOwnFolder({ head: record.plan, items }, await pinnedPlaybook(record.plan, options), {
-      ...command,
-      hint: `Run ${run} of this plan is unfinished. ${back}`,
-    });
-  });
+interface Continuation {
+  readonly options: SessionOptions;
+  readonly isRollback: boolean;
+  /** The items that the command works on, unless it is a rollback. */
+  readonly states: readonly ItemState[];
+}
+
+/**
+ * Throws `usage` in a copy of the run's project. A computer that has no copy of the files, or whose migration names the
+ * very same files, continues at the planned paths.
+ */
+export async function requireOwnFolderOfRun(
+  journal: Journal,
+  playbook: Playbook,
+  { options, isRollback, states }: Continuation,
+): Promise<void> {
+  const head = journal.head().plan as PlanHead;
+  const found = options.migrationFile === undefined ? usualMigration(options) : readMigration(options.migrationFile);
+  const migration = found?.migration === migrationOf(head) ? found : undefined;
+  const planned = Object.values(head.inputs).map(String).filter(isAbsolute).map(realPath);
+  if (namedPaths(migration).some((path) => planned.includes(realPath(path)))) return;
+
+  const project = migration === undefined ? wholeProject(head, options) : head.project;
+  const items: PlanItem[] = [];
+  if (playbook.each.some(writesFiles))
+    for await (const { item } of journal.items(isRollback ? undefined : states)) items.push(item);
+  const plan = { head: { ...head, ...(project && { project }) }, items };
+  for (const { path, former, today } of foreignWrites(plan, playbook, { options, migration })) {
+    if (migration === undefined && !hasCounterpart(path, former, today)) continue;
+    // A rollback creates no folder.
+    if (isRollback && !existsSync(former)) continue;
+    const back = existsSync(former) ? `Repeat this command in ${former}.` : `Move the project back to ${former}.`;
+    const anew = `Or plan the rest again here. If the run is unfinished, first type: keyferry cancel ${journal.run}`;
+    throw new KeyferryError(
+      'usage',
+      `Run ${journal.run} was started in ${former} and would write ${path}, but this project is in ${today}; nothing was done.`,
+      { hint: isRollback ? back : `${back} ${anew}` },
+    );
+  }
+}
+
+/** A command that names no migration is typed beside the state directory, even if the migration is in a subfolder. */
+function wholeProject({ project }: PlanHead, options: SessionOptions): PlanHead['project'] {
+  const here = placeOfProject(options);
+  if (project === undefined || dirname(here.home) !== here.folder) return project;
+  const isAbove = basename(project.home) === basename(here.home) && isInside(dirname(project.home), project.folder);
+  return isAbove ? { ...project, folder: dirname(project.home) } : project;
 }
 
 /** Resolves the links in the part of a path that exists. */
@@ -131,12 +162,12 @@ function hasCounterpart(path: string, former: string, today: string): boolean {
   return PROJECT_FILES.some((name) => existsSync(join(former, name)) && existsSync(join(today, name)));
 }
 
-function refusal(path: string, { former, today }: Move, { migration, hint }: Command): KeyferryError {
+function refusal(path: string, { former, today }: Move, { migration }: Command): KeyferryError {
   const back = existsSync(former) ? `Run the plan in ${former}` : `Move the project back to ${former}`;
   const planning = migration === undefined ? 'keyferry plan PLAYBOOK --out FILE' : 'keyferry migrate --out FILE';
   return new KeyferryError(
     'usage',
     `The plan was made in ${former} and would write ${path}, but this project is in ${today}; no run was started.`,
-    { hint: hint ?? `${back}. Or make a new plan here, which needs its own signatures: ${planning}` },
+    { hint: `${back}. Or make a new plan here, which needs its own signatures: ${planning}` },
   );
 }

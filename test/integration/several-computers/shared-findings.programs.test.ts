@@ -120,13 +120,27 @@ test('a computer continues what another one has read in an audit log', async () 
   expect(await recordUsage(homeOf(two), logWith())).toMatchObject({ start, uses });
 });
 
-test('a saved plan does not continue its run in the folder of another computer', async () => {
+test('no command continues a run in the folder of another computer', async () => {
   const { one, journal } = await twoComputers('leave: leave.csv');
   await one.fill('web-', 1, { type: 'ec-p256', ...FIXED });
   await one.migrate(0, '--out', 'saved.plan');
   const command = ['migrate', 'saved.plan', '--yes', ...journal];
   expect(await killedAt(1, MAIN)(command, { cwd: one.dir })).toMatchObject({ signal: 'SIGKILL' });
-  expect(await screenOf(computerLike(one), ...command)).toMatch(/^exit 2.*would write.*keyferry resume/);
+  const copy = MigrationFixture.copyOf(one.dir);
+  for (const args of [command, ['migrate', '--yes', ...journal], ['resume', ...journal]])
+    expect(await screenOf(copy, ...args)).toMatch(/^exit 2.*would write.*keyferry cancel/);
+  await copy.keyferry('cancel', 'latest', '--yes', ...journal);
+  await copy.migrate(4, ...journal);
+  expect(readdirSync(join(copy.dir, 'requests'))).toContainEqual(expect.stringMatching(/\.csr$/));
+});
+
+test('a rollback restores the files of another folder only if this migration names them', async () => {
+  const { one, two, journal } = await withObjection();
+  const screen = await screenOf(one, 'migrate', '--yes', '--allow-plaintext', '--cut-over', ...journal);
+  const rollback = ['rollback', /replaced files run (\S+)/.exec(screen)?.[1] ?? '', '--yes', ...journal];
+  expect(await screenOf(MigrationFixture.copyOf(one.dir), ...rollback)).toMatch(/^exit 2.*would write/);
+  two.describe(`data: ${join(one.dir, MANIFEST)}`);
+  await two.json(0, ...rollback);
 });
 
 test('a run that is under way learns of a new objection', async () => {
