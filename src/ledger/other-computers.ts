@@ -57,7 +57,7 @@ export class OtherComputers {
   #refreshing: Promise<void> | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
   /** Only during a check. */
-  #checking: { readonly files: ExaminedFiles; readonly dismissed: string | undefined } | undefined;
+  #checking: { readonly files: () => ExaminedFiles; readonly dismissed: string | undefined } | undefined;
 
   private constructor(home: string, exchange: Exchange) {
     this.#home = home;
@@ -159,7 +159,7 @@ export class OtherComputers {
     if (this.#checking === undefined) return 'settle that, and check again';
     const { check, file } = objection;
     if (!mayBeAboutFiles(objection) || check.computer === this.#checking.dismissed) return null;
-    const missed = this.#checking.files.missed(check.files, check.version.host, file);
+    const missed = this.#checking.files().missed(check.files, check.version.host, file);
     return missed === undefined ? null : `this check has not examined ${missed}, so check again on that computer`;
   }
 
@@ -171,7 +171,13 @@ export class OtherComputers {
       throw new KeyferryError('usage', `No other computer ${dismissed} has checked this device; nothing was done.`, {
         hint: names.length === 0 ? 'Leave out --without-computer.' : `Choose among: ${[...new Set(names)].join(', ')}`,
       });
-    this.#checking = { files: new ExaminedFiles(ledger, this.#home, serial), dismissed };
+    // Before the first run, the ledger learns only during the check which migrations belong to the device.
+    let examined: ExaminedFiles | undefined;
+    const files = (): ExaminedFiles => {
+      examined ??= new ExaminedFiles(ledger, this.#home, serial);
+      return examined;
+    };
+    this.#checking = { files, dismissed };
   }
 
   #checksOf(serial: string): readonly SharedCheck[] {
@@ -201,7 +207,7 @@ export class OtherComputers {
 
     const aboutFiles = objects.filter(({ result }) => !isCleared(result) && mayBeAboutFiles(result));
     const named = new Set(aboutFiles.flatMap(({ result }) => result.file ?? []));
-    const files = aboutFiles.length === 0 ? undefined : this.#checking?.files.describe(named);
+    const files = aboutFiles.length === 0 ? undefined : this.#checking?.files().describe(named);
     const review: Review = { standing, files, dismissals: [...dismissals] };
     this.#checking = undefined;
     return {

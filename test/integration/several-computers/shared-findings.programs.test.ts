@@ -241,6 +241,16 @@ test.each([
   await two.json(code, 'check', ...journal);
 });
 
+test('a check before the first run objects with all its files', async () => {
+  const { one, journal } = await twoComputers(LISTED);
+  one.write(MANIFEST, HEADING + encryptFile(one, 'a.bin') + encryptFile(one, 'b.bin'));
+  const two = computerLike(one);
+  editFile(two, MANIFEST, /b\.bin.*\n/, '');
+  await one.json(5, 'check', ...journal);
+  const screen = await screenOf(two, 'migrate', '--yes', '--allow-plaintext', '--cut-over', ...journal);
+  expect(screen).toMatch(/^exit 4.*has not examined \S+b\.bin/);
+});
+
 test('the objections of a computer that is gone can be set aside, and the evidence keeps that', async () => {
   const { one, two, journal } = await withObjection();
   expect(await screenOf(two, 'check', ...journal)).toContain(`--without-computer ${nameOf(one)}`);
