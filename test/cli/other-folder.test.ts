@@ -74,6 +74,15 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
     expect(screen).toContain(`Run the plan in ${original.dir}.`);
   });
 
+  test('does not follow a link of the original, if this project has its own files there', async () => {
+    const [original, volume] = [await withListedFiles(), join(folderOfTest(), 'data')];
+    const copy = MigrationFixture.copyOf(original.dir);
+    renameSync(join(original.dir, 'data'), volume);
+    symlinkSync(volume, join(original.dir, 'data'));
+    await savePlan(original);
+    expect(await screenOf(copy, 'migrate', join(original.dir, PLAN), '--yes', ...CONSENTS)).toMatch(REFUSED);
+  });
+
   test.each(['before', 'after'])('does not create the former folder again, if it moves %s the CSRs', async (when) => {
     const original = await withKey();
     await savePlan(original);

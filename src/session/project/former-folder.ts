@@ -28,6 +28,8 @@ interface Command {
 interface Move {
   readonly former: string;
   readonly today: string;
+  /** A folder outside `former`, to which only that project has a link. */
+  readonly linked?: string;
 }
 
 /** `plan` has only the items that are still to be done. Throws `usage`. */
@@ -39,13 +41,13 @@ export function requireOwnFolder(plan: Plan, playbook: Playbook, command: Comman
 function* foreignWrites(plan: Plan, playbook: Playbook, command: Command): Iterable<Move & { readonly path: string }> {
   const today = realPath(placeOfProject(command.options).folder);
   if (plan.head.project !== undefined && realPath(plan.head.project.folder) === today) return;
-  const outer = outerMoves(plan.head, command.migration);
+  const outer = [...outerMoves(plan.head, command.migration), ...linkedMoves(plan.head, command.migration)];
   const harmless = new Set<string>();
   for (const path of writtenPaths(plan, playbook)) {
     if (!isAbsolute(path) || harmless.has(dirname(path))) continue;
     const former = formerFolder(path, plan.head, today, command);
     const moves = former === undefined ? outer : [...outer, { former, today }];
-    const move = moves.find((each) => belongsTo(realPath(each.former), path, each.today));
+    const move = moves.find((each) => belongsTo(each.linked ?? realPath(each.former), path, each.today));
     if (move !== undefined) yield { ...move, path };
     else if (plan.head.project !== undefined && former !== undefined) harmless.add(dirname(path));
   }
@@ -66,6 +68,21 @@ function outerMoves({ inputs }: PlanHead, migration: Migration | undefined): rea
     const ending = sep + relative(root, path);
     const namesakes = planned.filter((each) => each.endsWith(ending));
     return namesakes.map((each) => ({ former: each.slice(0, -ending.length) || sep, today: realPath(root) }));
+  });
+}
+
+/** The former project can reach its files through a link, where this one has copies or another link. */
+function linkedMoves({ project, inputs }: PlanHead, migration: Migration | undefined): readonly Move[] {
+  if (migration === undefined) return [];
+  const folder = dirname(resolve(migration.file));
+  return namedPaths(migration).flatMap((path) => {
+    const ending = sep + relative(folder, path);
+    const planned = Object.values(inputs)
+      .map(String)
+      .find((each) => each.endsWith(ending));
+    if (planned === undefined || realPath(planned) === realPath(path)) return [];
+    const linked = path === migration.requests ? realPath(planned) : realPath(dirname(planned));
+    return { former: project?.folder ?? planned.slice(0, -ending.length), today: realPath(folder), linked };
   });
 }
 
