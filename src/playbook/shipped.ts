@@ -118,6 +118,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '059b1120d1cc993623a7846509369452',
     'd0ac4c3f127309f929a2045ec1ac367f',
     'a6291307741216b28a2eb9ad7c66ce89',
+    '9fe98cbb7662a1f0ad0d2272f7737f7a',
   ],
   'cloudhsm-to-kms': [
     'd8165927226f8720f61d9bb8e1f23eb4',
@@ -125,6 +126,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '67bb1e3859e28be36e1a478538e12be8',
     'c2f7748fb356ba00bae31a190ab07e68',
     '6b21df3575d554c58ce2e8a82c52098e',
+    'bd143eda12c00ab01179c8f8a9ba99b2',
   ],
   'hsm-to-hsm': [
     '201f5d79ae3f1c49194e44e1fe71dc93',
@@ -137,5 +139,6 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     'd78b408d5414de72a906be510148093b',
     '447dd42c66bcfd5ab9fc433d06d533c1',
     '827b849c28b55d05b1b495464fc92cff',
+    '9b67be48d54c9bd06f1eb3ee3229bd16',
   ],
 };
