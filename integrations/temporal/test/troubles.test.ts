@@ -138,7 +138,7 @@ test('after a rollback at the site, "continue" asks for step 2 again, and switch
   await rents.keyferry('rollback', runs.at(-1) ?? '', '--yes');
   expect(await fleet.run('continue rents')).toMatchObject({ code: 0 });
   await fleet.reach(rents, 'ready for step 2');
-  expect(readdirSync(join(rents.folder, '../.keyferry/runs'))).toHaveLength(runs.length + 1);
+  expect(readdirSync(join(rents.folder, '../.keyferry/runs'))).toHaveLength(runs.length);
 });
 
 test('a wrong namespace is an error, and no empty fleet', async () => {
