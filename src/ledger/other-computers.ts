@@ -134,7 +134,7 @@ export class OtherComputers {
     const newest = this.#checks.filter((check) => reviewsOf(check, this.#checks).length === 0);
     const objecting: StoredRecord[] = [];
     for (const check of newest) {
-      // Of two checks that have not known each other, the one that objects has the last word.
+      // If two checks ran without knowing each other, the ledger reads the objecting one last, so that it counts.
       const hasRival = newest.some((other) => other !== check && other.version.name === check.version.name);
       (hasRival && (await hasOpenObject(check).catch(onError)) ? objecting : records).push(this.#withOrigin(check));
     }
