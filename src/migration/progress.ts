@@ -62,9 +62,10 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   requireKnownHash(givenInputs(work));
   await requireKnownOmissions(givenInputs(work));
   // The migration reads these inputs itself, even if none of its playbooks declares them.
-  const known = new Set<string>(['allow_changed', 'without_certificates']);
+  const known = new Set<string>(['allow_changed', 'without_certificates', 'elsewhere']);
+  const hasOwnInputsOnly = given.every((name) => known.has(name));
   const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
-  for (const stage of given.length === 0 && migration.playbooks === undefined ? [] : stages)
+  for (const stage of hasOwnInputsOnly && migration.playbooks === undefined ? [] : stages)
     for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
       known.add(name);
   for (const name of given) {

@@ -25,6 +25,11 @@ export function isKnown(reference: Reference, scope: Scope): boolean {
 export const isExpressionKnown = (expression: Expression, scope: Scope): boolean =>
   expression.references.every((reference) => isKnown(reference, scope));
 
+/** Evaluating such an expression would only create an error, which is slow, and would do so for each item. */
+function isUnknownOutput({ source, references: [first] }: Expression, scope: Scope): boolean {
+  return first?.kind === 'step' && source === `steps.${first.step}.${first.output}` && !isKnown(first, scope);
+}
+
 /** Returns all references in a template. */
 export function templateReferences(template: Template): readonly Reference[] {
   switch (template.kind) {
@@ -113,7 +118,7 @@ export function previewArguments(step: Pick<Step, 'with' | 'spec'>, scope: Scope
  * "aes" && false` is false even before the key is known.
  */
 export function mayRun(step: Pick<Step, 'when'>, scope: Scope): boolean {
-  if (step.when === null) return true;
+  if (step.when === null || isUnknownOutput(step.when, scope)) return true;
   try {
     return step.when.evaluate(scope) === true;
   } catch (error) {

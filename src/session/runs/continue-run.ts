@@ -17,7 +17,7 @@ import { writesIntoFolder } from '../../plan-model/facts.ts';
 import { migrationOf, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { devicesToUndo } from '../../plan-model/work.ts';
 import { openHome } from '../../storage/home.ts';
-import { type ResumeOptions, type RunResult, resumeRun } from '../../workflows/engine.ts';
+import type { ResumeOptions, RunResult } from '../../workflows/engine.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { packageVersion } from '../package-files.ts';
 import { laterCopies } from '../project/key-history.ts';
@@ -75,6 +75,7 @@ export async function continueRun(
     states,
     isWorker,
   };
+  const { resumeRun } = await import('../../workflows/engine.ts');
   return await takeRun(caller, options, take, async (ready) => {
     // Other runs may have moved keys since the rollback was interrupted.
     const later = isRollback

@@ -6,7 +6,7 @@ import { openRunStore } from '../../journal/run-store.ts';
 import type { InventoryComparison } from '../../plan/saved/compare-inventory.ts';
 import { type Plan, type PlanHead, releaseItems } from '../../plan-model/model.ts';
 import { exposureOf, nounOf } from '../../plan-model/work.ts';
-import { type RunHandle, type RunObserver, type RunResult, startRun } from '../../workflows/engine.ts';
+import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { SessionOptions } from '../caller.ts';
 import { packageVersion } from '../package-files.ts';
 import { publishRecords } from '../project/shared-database.ts';
@@ -67,6 +67,8 @@ export async function start(
       `The playbook has a step that exposes ${exposureOf(plan.head)}; nothing was changed.`,
     );
   }
+  // A command with nothing to do needs no engine.
+  const { startRun } = await import('../../workflows/engine.ts');
   await confirm?.();
   const store = await openRunStore(options.home, {}, options.journal);
   await takeInventory(options.home, bound, plan.head);
