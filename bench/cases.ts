@@ -9,7 +9,7 @@ import { kmsQuotaCases } from './kms-quota-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
 import { meteredModule } from './metered-module.ts';
-import { growthCase, migrateCase } from './migrate-cases.ts';
+import { earlierReleaseCases, growthCase, migrateCase } from './migrate-cases.ts';
 import { networkCases } from './network-cases.ts';
 import type { BenchOptions } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
@@ -41,6 +41,14 @@ export const CASES: Readonly<Record<string, Case>> = {
       loopKeys: isQuick ? 10 : 100,
       rounds: isQuick ? 1 : 5,
     }),
+  'earlier-release': (base, { isQuick, baseline }) =>
+    earlierReleaseCases(meteredModule(base.dir), {
+      ...base,
+      dir: base.inMemory,
+      baseline,
+      keys: isQuick ? 30 : 600,
+      rounds: isQuick ? 1 : 5,
+    }),
   'five-keys': (base, { isQuick, baseline }) =>
     fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),
   growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 10_000 }),
@@ -70,6 +78,8 @@ export const CASES: Readonly<Record<string, Case>> = {
   'device-calls-pair': (base) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
+  'long-command-calls': (base, { isQuick }) =>
+    commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 100, delayMs: isQuick ? 1 : 100 }),
   reencryption: (base, { isQuick }) =>
     reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
   'data-keys': async (base, { isQuick, keys, baseline }) =>

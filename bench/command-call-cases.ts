@@ -1,7 +1,7 @@
 /** Counts the logins of whole commands on two SoftHSM tokens, and their device calls for each further AES key. */
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { type CaseOptions, type CaseResult, caseResult } from './case.ts';
+import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
 import { Job, type JobCommand, type JobSetup, type Sample } from './metered-job.ts';
 import { meteredModule } from './metered-module.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
@@ -18,17 +18,20 @@ const COMMANDS: readonly (JobCommand & { readonly name: string; readonly goal: n
 /** One login for each token. */
 const LOGINS = 2;
 
-type Options = Omit<CaseOptions, 'rounds'> & Pick<JobSetup, 'nodeOptions'>;
+interface Options extends Omit<CaseOptions, 'rounds'>, Pick<JobSetup, 'nodeOptions'> {
+  /** Delays every call, so that a command outlasts the 30 seconds for which the adapter keeps what it has read. */
+  readonly delayMs?: number;
+}
 
-async function samplesOf(keys: number, { dir, nodeOptions }: Options): Promise<readonly Sample[]> {
+async function samplesOf(
+  keys: number,
+  module: string,
+  { dir, nodeOptions, delayMs = 0 }: Options,
+): Promise<readonly Sample[]> {
   const template = mkdtempSync(join(dir, 'calls-'));
   makeSoftHsmTokens(template, keys);
   // With more sessions, the timing would decide how many of them are opened.
-  const job = new Job(
-    dir,
-    { module: meteredModule(dir), tokens: join(template, 'tokens'), sessions: 1, nodeOptions },
-    0,
-  );
+  const job = new Job(dir, { module, tokens: join(template, 'tokens'), sessions: 1, nodeOptions }, delayMs);
   const samples: Sample[] = [];
   for (const command of COMMANDS) samples.push(await job.measure(command));
   job.remove();
@@ -42,16 +45,23 @@ async function samplesOf(keys: number, { dir, nodeOptions }: Options): Promise<r
 export async function commandCallsCases(options: Options): Promise<CaseResult[]> {
   const { keys, progress } = options;
   progress(`command-calls: ${keys} and ${2 * keys} keys`);
-  const few = await samplesOf(keys, options);
-  const many = await samplesOf(2 * keys, options);
+  const module = meteredModule(options.dir);
+  const [few, many] = await Promise.all([samplesOf(keys, module, options), samplesOf(2 * keys, module, options)]);
+  const prefix = options.delayMs === undefined ? '' : 'long-';
   const common = { keysPerSecond: null, better: 'lower', unit: 'calls' } as const;
   return COMMANDS.flatMap(({ name, goal }, at) => {
     const [first, second] = [few[at]?.calls ?? Number.NaN, many[at]?.calls ?? Number.NaN];
     const logins = many[at]?.counts.get('C_Login') ?? Number.NaN;
-    const detail = { keys, callsOfFirstKeys: first };
+    const detail = { keys, callsOfFirstKeys: first, secondsOfFirstKeys: round(few[at]?.seconds ?? Number.NaN) };
     return [
-      caseResult({ ...common, name: `calls-${name}`, ratio: (second - first) / keys, goal, detail }),
-      caseResult({ ...common, name: `logins-${name}`, ratio: logins, goal: LOGINS, detail: { devices: LOGINS } }),
+      caseResult({ ...common, name: `${prefix}calls-${name}`, ratio: (second - first) / keys, goal, detail }),
+      caseResult({
+        ...common,
+        name: `${prefix}logins-${name}`,
+        ratio: logins,
+        goal: LOGINS,
+        detail: { devices: LOGINS },
+      }),
     ];
   });
 }

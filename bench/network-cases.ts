@@ -8,7 +8,7 @@ import { type CaseOptions, type CaseResult, caseResult, median, round } from './
 import { Job, type JobCommand, type Sample, typicalTimes } from './metered-job.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 
-const DELAY_MS = 5;
+export const DELAY_MS = 5;
 
 interface Command extends JobCommand {
   readonly name: string;

@@ -14,7 +14,7 @@ import { type BenchOptions, readOptions, usage } from './options.ts';
 import { jsonReport, tableReport } from './report.ts';
 
 const SHARED_MEMORY = '/dev/shm';
-const LIMIT_MINUTES = { speed: 10, memory: 120 };
+const LIMIT_MINUTES = { speed: 10, other: 120 };
 const INTERRUPTED = 130;
 
 const isMemoryCase = (name: string): boolean => name.endsWith('memory');
@@ -40,7 +40,7 @@ async function runCase(request: CaseRequest): Promise<readonly CaseResult[] | nu
       // All processes of the group have ended already.
     }
   };
-  const minutes = LIMIT_MINUTES[isMemoryCase(request.name) ? 'memory' : 'speed'];
+  const minutes = LIMIT_MINUTES[isSpeedCase(request.name) ? 'speed' : 'other'];
   const timer = setTimeout(() => {
     progress(`${request.name}: no result after ${minutes} minutes`);
     endGroup();
