@@ -59,7 +59,7 @@ export class DeviceIndex {
 
   /** Returns the keys with one of these forms of `formsOfName`. */
   async named(forms: readonly string[]): Promise<readonly Locator[]> {
-    const byForm = await this.#once('forms', async (): Promise<Keys> => {
+    const byForm = await this.once('forms', async (): Promise<Keys> => {
       const found = new Map<string, Locator[]>();
       for (const keys of (await this.#names()).byName.values())
         for (const key of keys) for (const form of formsOfKey(key)) addTo(found, form, key);
@@ -70,7 +70,7 @@ export class DeviceIndex {
 
   /** Returns the keys with this material, under any name. */
   async withMaterial({ fingerprint, salt }: Material): Promise<readonly Locator[]> {
-    const keys = await this.#once(`${fingerprint.method}/${salt}`, async (): Promise<Keys> => {
+    const keys = await this.once(`${fingerprint.method}/${salt}`, async (): Promise<Keys> => {
       const found = new Map<string, Locator[]>();
       const query = { salt: saltBytes(salt), methods: [fingerprint.method] };
       for await (const batch of this.bound.device.inventory({
@@ -87,7 +87,7 @@ export class DeviceIndex {
 
   /** True if several keys have the class, label and id of `key`. Only such names stay in memory. */
   async isRepeated(key: Locator): Promise<boolean> {
-    const repeated = await this.#once('repeated', async () => {
+    const repeated = await this.once('repeated', async () => {
       const [seen, found] = [new Set<string>(), new Set<string>()];
       for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
         for (const { locator } of batch) {
@@ -105,7 +105,7 @@ export class DeviceIndex {
     key: Locator,
     { salt, methods }: { readonly salt: string; readonly methods: readonly FingerprintMethod[] },
   ): Promise<readonly (string | null)[]> {
-    const byName = await this.#once(`by name ${methods}/${salt}`, async () => {
+    const byName = await this.once(`by name ${methods}/${salt}`, async () => {
       const found = new Map<string, (string | null)[]>();
       const fingerprint = { salt: saltBytes(salt), methods };
       for await (const batch of this.bound.device.inventory({
@@ -156,7 +156,7 @@ export class DeviceIndex {
   }
 
   #names(): Promise<Readonly<Record<'byName' | 'byLabel', Keys>>> {
-    return this.#once('names', async () => {
+    return this.once('names', async () => {
       const keys: Locator[] = [];
       for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
         keys.push(...batch.map(({ locator }) => compactLocator(locator)));
@@ -169,7 +169,7 @@ export class DeviceIndex {
    * counts as present there then. An old device must answer the search, because it would be cleared without.
    */
   #storedCertificates(): Promise<Certificates> {
-    return this.#once('stored certificates', async () => {
+    return this.once('stored certificates', async () => {
       const { device, settings } = this.bound;
       try {
         return await this.#certificates();
@@ -183,7 +183,7 @@ export class DeviceIndex {
   }
 
   #certificates(): Promise<Certificates> {
-    return this.#once('certificates', async () => {
+    return this.once('certificates', async () => {
       // If a device cannot list its other objects, no certificate counts as present there. For the old device, the
       // check then says that it has seen only the keys.
       const listed = await this.bound.device.otherObjects?.(null);
@@ -200,7 +200,7 @@ export class DeviceIndex {
   }
 
   /** A list that could not be read is read again for the next key. */
-  #once<List>(name: string, read: () => Promise<List>): Promise<List> {
+  once<List>(name: string, read: () => Promise<List>): Promise<List> {
     let list = this.#lists.get(name) as Promise<List> | undefined;
     if (list === undefined) {
       list = read();

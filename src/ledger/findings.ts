@@ -57,6 +57,13 @@ const TABLE = {
     task: 'uses',
   },
   'no-use': { ...FAULT, words: 'the copy on NEW has no use', isDecidable: true, task: 'decision' },
+  'lost-public-key': {
+    ...FAULT,
+    words: 'same key on NEW, but its public key is missing or lacks a use',
+    isDecidable: true,
+    advice: 'none',
+    task: 'decision',
+  },
   'lost-restriction': { ...FAULT, words: 'the copy on NEW lacks a restriction', isDecidable: true, task: 'decision' },
   'lost-certificate': { ...FAULT, words: 'same key on NEW, certificate missing', task: 'decision' },
   'not-comparable': { ...FAULT, words: 'cannot be compared with the key on NEW', isDecidable: true, task: 'decision' },

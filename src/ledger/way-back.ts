@@ -2,7 +2,7 @@
  * A retirement can begin before a copy is lost, or before a file joins the manifest. The old key is then needed again,
  * but cannot be copied with its uses or read the file. This file names the rollbacks that let the work go on.
  */
-import type { Locator, Usage } from '../keys/key-record.ts';
+import { type Locator, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import type { KeyEntry, KeyView, SwitchOff } from './entry.ts';
 import type { Finding } from './findings.ts';
 import type { Ledger } from './ledger.ts';
@@ -48,7 +48,7 @@ export function wayBackFor(
   // A copy gets the uses that its source has at that time. The ids of runs sort by their start.
   const isLate = (run: string): boolean => switchingRuns(decryption, encryption).some((each) => each < run);
   const moves = copyingRuns(entry, serials).filter(isLate);
-  return inheritedLosses(entry, key, lost).length > 0 && moves.length > 0 ? { moves, decryption, encryption } : {};
+  return inheritedLosses(key, lost).length > 0 && moves.length > 0 ? { moves, decryption, encryption } : {};
 }
 
 /** Returns the runs that have created the copies of this key on these devices. */
@@ -57,9 +57,9 @@ export const copyingRuns = ({ arrivals }: KeyEntry, serials: readonly string[]):
     kind === 'copy' && state === 'holds' && serials.includes(locator.serial) && run !== null ? run : [],
   );
 
-/** Returns the uses in `lost` that the old key once had, and now lacks too. */
-export const inheritedLosses = (entry: KeyEntry, key: KeyView, lost: readonly string[]): readonly Usage[] =>
-  entry.everUses.filter((use) => lost.includes(use) && !key.uses.includes(use));
+/** Returns the uses in `lost` that the old key now lacks too. The ledger or an escrow copy has shown them. */
+export const inheritedLosses = (key: KeyView, lost: readonly string[]): readonly Usage[] =>
+  USAGE_ATTRIBUTES.filter((use) => lost.includes(use) && !key.uses.includes(use));
 
 /** Returns each run once, in the order in which to roll them back. */
 export const runsOf = (ways: readonly WayBack[]): readonly string[] => [

@@ -1,11 +1,18 @@
 /** Records that retired keys were seen with a use, where neither a check nor the plan in a journal shows that. */
-import { type KeyRecord, usesIn } from '../keys/key-record.ts';
-import { isOff, type NamedDevice, viewOf } from './entry.ts';
+import { quantity } from '../encoding/quantities.ts';
+import { firstNames } from '../encoding/wording.ts';
+import { type KeyRecord, shownName, usesIn } from '../keys/key-record.ts';
+import { isOff, type KeyView, type NamedDevice, viewOf } from './entry.ts';
 import type { Ledger } from './ledger.ts';
 import { writeRecord } from './records.ts';
 
-export const worksAgain = (key: KeyRecord, ledger: Ledger): boolean =>
-  isOff(ledger.find(key)?.decryption) && usesIn(key.attributes).length > 0;
+export const worksAgain = (key: KeyRecord | KeyView, ledger: Ledger): boolean =>
+  isOff(ledger.find(key)?.decryption) && ('attributes' in key ? usesIn(key.attributes) : key.uses).length > 0;
+
+export function workingAgainNote(device: string, keys: readonly (KeyRecord | KeyView)[]): string {
+  const which = `${quantity(keys.length, 'retired key')} (${firstNames(keys.map(shownName), 3)})`;
+  return `Somebody has switched on ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
+}
 
 export interface Sighting {
   readonly device: NamedDevice;

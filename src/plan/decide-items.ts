@@ -6,7 +6,8 @@
  *    reasons are collected, so that the operator can fix them together. If the target already has a key, it counts as a
  *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it. An item is skipped as soon as
  *    conditions leave out all steps that do its work.
- * 3. A key that would move is blocked if a throw-away key of its kind does not arrive (trials.ts).
+ * 3. A key that would move is blocked if a throw-away key of its kind does not arrive (trials.ts), or if its copy
+ *    would lack the uses that a retirement has switched off.
  * 4. A second copy of a source key is a duplicate of the first one.
  * 5. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
  *    for its id if ids are unique there. Otherwise the key gets a note.
@@ -26,6 +27,7 @@ import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
+import { whyNoNewCopy } from './retirement/switched-off-keys.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { provesCopy } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
@@ -209,7 +211,11 @@ async function previewGroup<Item extends Candidate>(
       return false;
     });
   }
-  for (const draft of drafts.values()) if (draft.action === 'block') addWayBack(draft, context);
+  for (const draft of drafts.values()) {
+    if (draft.action === 'block') addWayBack(draft, context);
+    const refusal = draft.action === 'move' ? whyNoNewCopy(draft, context) : null;
+    if (refusal !== null) block(draft, refusal);
+  }
   return [...drafts].map(([candidate, draft]) => ({ candidate, draft }));
 }
 

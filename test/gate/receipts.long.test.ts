@@ -1,5 +1,5 @@
 /** A receipt clears nothing that the same copy would not clear on a connected device. */
-import { cpSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -251,6 +251,23 @@ test('a file counts for a certificate only if the other site cannot store it', a
   editFile(sites.berlin, 'devices.yaml', 'simulated/target', 'simulated/target, capabilities: { certificates: false }');
   await sites.answer();
   expect(await sites.check()).toMatch(CAN_GO);
+});
+
+test('step 1 restricts the public key of a confirmed pair too', async () => {
+  const { london } = await withRsaKey();
+  const encrypting = () => london.labels('source', 'key.encrypt || key.wrap');
+  expect(await encrypting()).toEqual(['kek']);
+  await london.json(0, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=', '--yes');
+  expect(await encrypting()).toEqual([]);
+});
+
+test('after step 1, a backup refuses the key, and a handover warns', async () => {
+  const { london, berlin } = await handedOver();
+  await london.json(0, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=', '--yes');
+  const input = `fingerprint=${readFileSync(join(berlin.dir, 'fingerprint.txt'), 'utf8')}`;
+  const plan = (playbook: string) => screenOf(london, 'plan', playbook, '--device', 'parcel=target', '-i', input);
+  expect(await plan('hsm-backup')).toMatch(/^exit 3.*restored from this backup could not encrypt.*keyferry rollback/);
+  expect(await plan('handover-2-pack')).toMatch(/^exit 0.*the retirement has switched off encrypt/);
 });
 
 test('the receipt of a simulator clears no real key', async () => {

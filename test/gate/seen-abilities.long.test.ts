@@ -1,13 +1,16 @@
 /** The gate goes by what a key was seen to do: its paddings, its uses, and a use after step 2. */
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
-import { switchOffInHsm, switchOnInHsm } from '../sequences/device-keys.ts';
+import { inHsm, switchOffInHsm, switchOnInHsm } from '../sequences/device-keys.ts';
 import { editFile, OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { asAdministrator } from '../support/yubihsm/working-keys.ts';
 import { loginAs } from '../support/yubihsm/yubihsm-device-client.ts';
@@ -64,6 +67,8 @@ const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none,
 
 test.each([
   ['a check', ['check']],
+  ['a list of keys', ['keys', 'source']],
+  ['verify', ['verify']],
   ['a plan', ['plan', ...STEP_3]],
   ['retire', ['retire', '--step', '3', '--yes']],
   ['a run for other keys', ['run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=other', '--yes']],
@@ -77,7 +82,9 @@ test.each([
       await fixture.sign();
     }
     switchOnInHsm(stateOf(fixture, 'source'), OLD_KEY, 'encrypt');
-    await fixture.keyferry(...command);
+    const { stdout, stderr } = await fixture.keyferry(...command);
+    if (['check', 'keys', 'verify'].includes(command[0] ?? ''))
+      expect(stdout + stderr).toContain('the waiting time no longer counts');
     switchOffInHsm(stateOf(fixture, 'source'), OLD_KEY, 'encrypt');
   });
   await atDay(70, async () => {
@@ -104,4 +111,24 @@ test.each([
   expect(await screenOf(fixture, 'check')).toMatch(says);
   switchOnInHsm(stateOf(fixture, 'target'), 'web', 'sign');
   await fixture.json(0, 'check');
+});
+
+test.each([
+  ['is deleted', /^exit 5.*its public key is missing on target/],
+  ['cannot verify', /^exit 5.*its public key on target cannot verify/],
+])('a pair keeps its old device if the public key of its copy %s', async (how, says) => {
+  const fixture = new MigrationFixture();
+  await fixture.labels('source');
+  await putPair(fixture, 'web', newPair(), true);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  await fixture.migrate(0);
+  await inHsm(stateOf(fixture, 'target'), async ({ module, session }) => {
+    const [handle = 0n] = await module.findObjects(session, template({ CLASS: CKO.PUBLIC_KEY }));
+    if (how === 'is deleted') await module.C_DestroyObject(session, handle);
+    else await module.C_SetAttributeValue(session, handle, template({ VERIFY: false }));
+  });
+  await fixture.json(0, 'check', '-i', 'allow_lost=verify');
+  expect(await screenOf(fixture, 'check')).toMatch(says);
+  expect((await fixture.retire(4, 1)).runs).toEqual([]);
+  await fixture.migrate(how === 'is deleted' ? 0 : 4);
 });

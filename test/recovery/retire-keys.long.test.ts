@@ -240,16 +240,15 @@ it('a key is not destroyed while a listed file needs it', async () => {
   ]);
 });
 
-it('a plan that moves a key again warns about the uses that its retirement has switched off', async () => {
+it('a key does not move again without the uses that its retirement has switched off', async () => {
   const fixture = await aFixtureWithKeys(['payments-a', 'payments-b']);
-  const warnings = async () => String((await fixture.json('plan', 'hsm-to-hsm.yaml')).warnings);
+  const plan = async () => (await fixture.keyferry('plan', 'hsm-to-hsm.yaml')).stdout;
   await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
   const { run } = await fixture.json('run', STOP_ENCRYPTING, '--yes');
-  expect(await warnings()).not.toContain('retirement');
+  expect(await plan()).not.toContain('retired');
   await changeKey(fixture, 'target', 'payments-a', 'delete-key');
-  expect(await warnings()).toMatch(/has switched off encrypt on 1 of these keys \(payments-a\), .* roll back/);
+  expect(await plan()).toContain(`a new copy could not encrypt; switch it on again first: keyferry rollback ${run}`);
   await fixture.json('rollback', String(run), '--yes');
-  expect(await warnings()).not.toContain('retirement');
   await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
   expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);
 });

@@ -64,11 +64,36 @@ describe('a key whose retirement has begun', () => {
     expect(await followCheck(fixture)).toEqual(steps);
   });
 
+  it('gets no copy that cannot encrypt', async () => {
+    const fixture = await migrated({ isExportable: true });
+    const step = await retireStep(fixture, 1);
+    loseTarget(fixture);
+    expect(rollbacksIn((await fixture.keyferry('migrate', '--yes')).stdout)).toEqual([step]);
+    expect(await fixture.labels('target')).toEqual([]);
+    expect(await followCheck(fixture)).toEqual([step]);
+  });
+
+  it('is pointed to its escrow copy if the state directory is lost too', async () => {
+    const fixture = new MigrationFixture(
+      ['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''),
+    );
+    await fixture.fill('pay-', 1);
+    fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048 }');
+    await fixture.migrate(0);
+    await retireStep(fixture, 1);
+    loseTarget(fixture);
+    rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+    const { stdout } = await fixture.keyferry('migrate', '--yes');
+    expect(stdout).toMatch(/switch these uses on again.*a second migration from spare/);
+  });
+
   it('loses the copy that was made without its uses', async () => {
     const fixture = await migrated({ isExportable: true });
     const step = await retireStep(fixture, 1);
     loseTarget(fixture);
-    const move = (await fixture.migrate(4)).runs[0]?.run;
+    fixture.describe('inputs: { allow_lost: "encrypt,sign,wrap" }');
+    const move = (await fixture.migrate(0)).runs[0]?.run;
+    fixture.describe(STATED);
     expect(await followCheck(fixture)).toEqual([move, step]);
     expect(await fixture.labels('target', 'key.encrypt')).toHaveLength(1);
   });

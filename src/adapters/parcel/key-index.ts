@@ -35,6 +35,8 @@ export class KeyIndex {
   /** Maps the first file of a key to its later revisions. */
   readonly #later = new Map<string, Packed[]>();
   readonly #unread = new Set<string>();
+  /** Made only when a public key has another name than its private key. */
+  #pairs: ReadonlyMap<string | undefined, Packed> | undefined;
 
   constructor(entries: Iterable<Packed> = []) {
     for (const packed of entries) this.add(packed);
@@ -49,6 +51,7 @@ export class KeyIndex {
   }
 
   delete(file: string): void {
+    this.#pairs = undefined;
     const packed = this.#byFile.get(file);
     if (packed === undefined) return;
     const without = (list: readonly Packed[] = []): Packed[] => list.filter((each) => each !== packed);
@@ -62,6 +65,15 @@ export class KeyIndex {
 
   in(file: string): Packed | undefined {
     return this.#byFile.get(file);
+  }
+
+  /** Returns the file of a private key with this value of a fingerprint, under any name. */
+  pairWith(value: string): Packed | undefined {
+    if (this.#pairs === undefined) {
+      const pairs = [...this.#byFile.values()].filter(({ record }) => record.class === 'private');
+      this.#pairs = new Map(pairs.map((packed) => [packed.record.locator.fingerprint?.value, packed]));
+    }
+    return this.#pairs.get(value);
   }
 
   /** All files, except those that a later revision has replaced. */

@@ -51,6 +51,18 @@ function filesOf(parcel: Parcel, old: KeyRef): readonly Packed[] | string {
         'use the state directory that packed it, or pack it again';
 }
 
+/** A public key travels in the file of its private key, which may have another name. */
+export function packedKeyOf(parcel: Parcel, old: KeyRef): KeyRef {
+  const { locator } = old;
+  if (locator.class !== 'public' || locator.fingerprint === null) return old;
+  const isPair = (packed: Packed): boolean => sameFingerprint(parcel.fingerprintIn(packed), locator.fingerprint);
+  const named = parcel.index.namesakes({ ...locator, class: 'private', serial: parcel.serial });
+  const pair = named.find(isPair) ?? parcel.index.pairWith(locator.fingerprint.value);
+  if (pair === undefined) return old;
+  const { id, label } = pair.record.locator;
+  return { ...old, locator: { ...locator, class: 'private', id, label } };
+}
+
 interface Answered {
   readonly packed: Packed;
   readonly answer: Receipt | Denial;

@@ -1,14 +1,16 @@
 /**
  * The command `keys`: lists the keys of a device. It computes no fingerprints. Computing the check values (KCV) uses
- * each key once.
+ * each key once. If the list shows a retired key with a use, the waiting time of that key ends.
  */
 
+import { operatorError } from '../../errors/or-error.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { compareLocators, keyScope } from '../../plan/selection/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { compileKeyCondition } from '../../playbook/condition.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
 import { readDevices } from '../../session/project/read-devices.ts';
+import { pathExists } from '../../storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { showKeys } from '../views/keys-view.ts';
@@ -23,7 +25,8 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
   const condition = options.where === undefined ? null : compileKeyCondition(options.where);
   const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
   const open = await deviceOpener(shell, { options });
-  return await withOpenDevice(shell, settings, open, async ({ device }) => {
+  return await withOpenDevice(shell, settings, open, async ({ device, description }) => {
+    const at = Date.now();
     const records: KeyRecord[] = [];
     const display = await shell.showReading('keys');
     try {
@@ -37,6 +40,15 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
       display.stop();
     }
     records.sort((a, b) => compareLocators(a.locator, b.locator));
+    if (await pathExists(options.home)) {
+      const { recordListedKeys } = await import('../../session/project/working-keys.ts');
+      // People need this list especially when the state directory is damaged.
+      const note = await recordListedKeys(options.home, { ...description, name }, records, at).catch(
+        (error: unknown) =>
+          `keyferry could not record whether a retired key works again: ${operatorError(error).message}`,
+      );
+      if (note !== null) await shell.notice(note);
+    }
     await showKeys(createScreen(shell.io), records, options.json);
     return 0;
   });

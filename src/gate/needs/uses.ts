@@ -2,6 +2,7 @@
  * Applications need the uses of a key, its users need their access, and its restrictions must go on protecting it.
  * weakness.ts compares them during the search, because the search prefers a copy that lacks nothing.
  */
+
 import { isKind } from '../../device/adapter.ts';
 import { isHmacKey } from '../../keys/hmac-hash.ts';
 import { impossibleUses } from '../../keys/idle-uses.ts';
@@ -11,6 +12,7 @@ import { outOfService } from '../../ledger/out-of-service.ts';
 import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { lossOfPublicKey } from '../public-keys.ts';
 import { copyInEscrow } from '../service-imports.ts';
 import { type FoundCopy, type FoundReceipt, hasCopy, placeOf, recordOfCopy } from '../substitute.ts';
 import { lacking } from '../weakness.ts';
@@ -26,7 +28,9 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
   if (substitute.kind === 'none') return notConcerned('no-substitute');
   if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason);
   const doubt = hasCopy(substitute) ? await forgottenUses(key, substitute) : undefined;
-  if (doubt !== undefined) return doubt;
+  if (doubt?.state === 'open') return doubt;
+  const answer = (substitute.kind === 'copy' ? await usesOfPublicKey(key, substitute) : undefined) ?? doubt;
+  if (answer !== undefined) return answer;
   if (substitute.waived !== undefined && substitute.waived.length > 0) return met(stays.consent(substitute.waived));
   if (substitute.kind === 'receipt')
     return substitute.examined === undefined
@@ -39,6 +43,21 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
       substitute.isShared ? `a part of them; ${substitute.reason}` : 'a copy with all of them',
     ),
   );
+}
+
+/** Returns undefined if nothing is lost. */
+async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy): Promise<Answer | undefined> {
+  const { old, search, stays } = key;
+  const loss = await lossOfPublicKey(key);
+  if (loss === undefined) return undefined;
+  const lost = loss.uses.filter((use) => !search.allowedLosses?.includes(use));
+  if (lost.length === 0) return met(stays.consent([...(copy.waived ?? []), ...loss.uses]));
+  if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
+
+  const problem = loss.isMissing
+    ? `its public key is missing ${placeOf(copy)}; move the key again, which adds the public key`
+    : `its public key ${placeOf(copy)} ${lacking(lost)}; switch that on with the tool of the device`;
+  return open('lost-public-key', `${problem}, or add ${lost.join(',')} to the input allow_lost`);
 }
 
 /**

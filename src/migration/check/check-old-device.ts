@@ -26,6 +26,7 @@ import {
   type WayBack,
   wayBackFor,
 } from '../../ledger/way-back.ts';
+import { workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { suggestion } from '../../schema/nearest.ts';
@@ -131,6 +132,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
         ...report,
         notes: [
           ...report.notes,
+          ...workingAgainNotes(checked, ledger),
           ...wayBackNotes(checked, ledger),
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
           ...(migration === undefined ? [] : trustNotes(migration.file, checked, ledger)),
@@ -174,6 +176,17 @@ function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readon
   const devices = { from: checked.head.device.name, to: checked.head.others.map(({ name }) => name) };
   const runs = runsBeforeReturn(ledger, devices, (key: Locator) => weak.has(locatorName(key)));
   return runs.length === 0 ? undefined : { allowLost: allowed.join(','), text: returnAdvice(runs) };
+}
+
+function workingAgainNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const working = objects.flatMap((object) => ('key' in object && worksAgain(object.key, ledger) ? object.key : []));
+  return working.length === 0 ? [] : [workingAgainNote(head.device.name, working)];
+}
+
+function escrowAdvice(serial: string, ledger: Ledger): string {
+  const [name] = ledger.choicesOf(serial).flatMap(({ escrow }) => escrow ?? []);
+  if (name === undefined) return '';
+  return ` If the escrow device ${name} has the keys with these uses, you can instead run only the rollback, and then a second migration from ${name}.`;
 }
 
 /** Names the rollbacks for keys that are needed again after their retirement has begun. */
@@ -223,7 +236,7 @@ function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): r
     if (!('key' in object) || isCleared(object.result)) continue;
     const entry = ledger.find(object.key);
     if (entry === undefined || entry.isSwitchedOff) continue;
-    const lost = inheritedLosses(entry, object.key, object.result.lost ?? []);
+    const lost = inheritedLosses(object.key, object.result.lost ?? []);
     const moves = copyingRuns(entry, serials);
     if (lost.length === 0 || moves.length === 0) continue;
     labels.push(shownName(object.key));
@@ -232,7 +245,7 @@ function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): r
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.`,
+    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
   ];
 }
 

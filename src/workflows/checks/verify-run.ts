@@ -14,16 +14,17 @@ import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../jour
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
-import type { Mark, Witness } from '../../ledger/entry.ts';
+import { isOff, type Mark, type Witness } from '../../ledger/entry.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
+import { workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
 import { readReason, storedReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { itemName, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
-import { hasOtherMaterial, onCode, saltBytes } from '../../proof/material.ts';
+import { hasOtherMaterial, onCode, readIfThere, saltBytes } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -62,6 +63,8 @@ interface Verifying extends VerifyOptions {
   readonly plan: PlanHead;
   readonly salt: Uint8Array;
   readonly witness: Witness;
+  /** Gets the retired source keys that have a use again. */
+  readonly working: KeyRecord[];
 }
 
 /** The devices preview this many items in one call. */
@@ -85,11 +88,15 @@ export async function* verifyRun(options: VerifyOptions): AsyncIterable<Verified
     stored,
     compared: await verifyStored(verifying, stored, earlier),
   });
-  for await (const { stored, compared } of inOrder(comparables(verifying), keysAtOnce(devices.values()), compare)) {
-    const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
-    counts = countVerdict(counts, verified);
-    if (isRecorded) noteVerdict(journal, stored, verified);
-    yield verified;
+  try {
+    for await (const { stored, compared } of inOrder(comparables(verifying), keysAtOnce(devices.values()), compare)) {
+      const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
+      counts = countVerdict(counts, verified);
+      if (isRecorded) noteVerdict(journal, stored, verified);
+      yield verified;
+    }
+  } finally {
+    await recordWorkingSources(verifying);
   }
   const result = counts.different === 0 ? 'passed' : 'failed';
   if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts });
@@ -117,9 +124,20 @@ export async function keepLastingFailure(
   return verified.error;
 }
 
+async function recordWorkingSources({ working: keys, plan, ledger, notice }: Verifying): Promise<void> {
+  const device = plan.devices.find(({ serial }) => serial === keys[0]?.locator.serial);
+  if (device === undefined) return;
+  await ledger?.project.recordWorking({ device, keys, at: Date.now() });
+  notice?.(workingAgainNote(device.name, keys));
+}
+
+/** To spare a device call for each AES key, such a key is read only if the comparison has been able to use it. */
+const mayWork = ({ type }: KeyRecord, verification: Verification | null): boolean =>
+  type !== 'aes' || (verification?.strength === 'strong' && verification.method !== 'digest');
+
 function verifyingOf(options: VerifyOptions): Verifying {
   const plan = options.journal.head().plan as PlanHead;
-  return { ...options, plan, salt: saltBytes(plan.salt), witness: witnessOf(options.journal.run, plan) };
+  return { ...options, plan, salt: saltBytes(plan.salt), witness: witnessOf(options.journal.run, plan), working: [] };
 }
 
 async function verifyStored(
@@ -325,6 +343,11 @@ async function compareMaterial(
     // The source key may have been retired or deleted since the run. An error about the copy is seen again below.
     const comparing = compareKeys('verify', run, { source, target, mayBeWeak: verify === 'weak' });
     verification = await comparing.catch((error: unknown) => failureOf(run, error).then(() => null));
+  }
+  if (from !== undefined && run.ledger !== undefined && isOff(entry?.decryption) && mayWork(planned, verification)) {
+    const source = { ...keyRefOf(planned, from.role), salt: run.plan.salt };
+    const now = await readIfThere(from, source).catch(onCode('key-ambiguous', null));
+    if (now !== null && worksAgain(now, run.ledger)) run.working.push(now);
   }
   const isSame = verification?.result === 'same';
   if (isSame && (recorded === null || entry?.isSwitchedOff !== true)) return { verification, error: null };

@@ -17,7 +17,7 @@ import { pathExists } from '../../../storage/write-file.ts';
 import { RECEIPT } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
 import { ask, QUESTION, receiptName, writeReceipt } from '../receipts.ts';
-import { answerAbout } from '../site-answer.ts';
+import { answerAbout, packedKeyOf } from '../site-answer.ts';
 import { parcelAction } from './parcel-action.ts';
 
 const NO_FINGERPRINT = 'it gets no receipt, because its file has no fingerprint to compare it with; pack it again';
@@ -91,7 +91,7 @@ export const withdrawReceipt = parcelAction({
 
 /** Says why the receipt of this key does not count, or returns null if it does. */
 async function problemOf(parcel: Parcel, old: KeyRef): Promise<string | null> {
-  const answer = await answerAbout(parcel, old);
+  const answer = await answerAbout(parcel, packedKeyOf(parcel, old));
   if (typeof answer === 'string') return answer;
   return answer.isConfirmed ? null : answer.reason;
 }
