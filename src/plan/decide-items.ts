@@ -27,7 +27,7 @@ import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
-import { whyNoNewCopy } from './retirement/switched-off-keys.ts';
+import { insteadOfWeakCopy } from './retirement/switched-off-keys.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { provesCopy } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
@@ -213,8 +213,9 @@ async function previewGroup<Item extends Candidate>(
   }
   for (const draft of drafts.values()) {
     if (draft.action === 'block') addWayBack(draft, context);
-    const refusal = draft.action === 'move' ? whyNoNewCopy(draft, context) : null;
-    if (refusal !== null) block(draft, refusal);
+    const instead = draft.action === 'move' ? await insteadOfWeakCopy(draft, context) : null;
+    if (instead?.action === 'block') block(draft, instead.reason);
+    else if (instead !== null) conclude(draft, instead.action, instead.reason);
   }
   return [...drafts].map(([candidate, draft]) => ({ candidate, draft }));
 }

@@ -1,5 +1,5 @@
 /** A receipt clears nothing that the same copy would not clear on a connected device. */
-import { cpSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -261,13 +261,22 @@ test('step 1 restricts the public key of a confirmed pair too', async () => {
   expect(await encrypting()).toEqual([]);
 });
 
-test('after step 1, a backup refuses the key, and a handover warns', async () => {
-  const { london, berlin } = await handedOver();
+test.each([
+  ['an AES key', handedOver, 'the retirement has switched off encrypt'],
+  ['an RSA pair', withRsaKey, 'changed since'],
+])('after step 1, a backup writes no weaker file for %s, and a handover warns', async (_kind, prepare, warning) => {
+  const { london, berlin } = await prepare();
   await london.json(0, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=', '--yes');
   const input = `fingerprint=${readFileSync(join(berlin.dir, 'fingerprint.txt'), 'utf8')}`;
-  const plan = (playbook: string) => screenOf(london, 'plan', playbook, '--device', 'parcel=target', '-i', input);
-  expect(await plan('hsm-backup')).toMatch(/^exit 3.*restored from this backup could not encrypt.*keyferry rollback/);
-  expect(await plan('handover-2-pack')).toMatch(/^exit 0.*the retirement has switched off encrypt/);
+  const options = ['--device', 'parcel=target', '-i', input];
+  const plan = (playbook: string) => screenOf(london, 'plan', playbook, '--items', ...options);
+  expect(await plan('handover-2-pack')).toContain(warning);
+  expect(await plan('hsm-backup')).toMatch(/^exit 0.*from before its retirement/);
+
+  const files = readdirSync(london.dir, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.wrap'));
+  for (const name of files) rmSync(join(london.dir, name));
+  const screen = await screenOf(london, 'run', 'hsm-backup', '--yes', ...options);
+  expect(screen).toMatch(/^exit [13].*restored from a new file could not .*keyferry rollback/);
 });
 
 test('the receipt of a simulator clears no real key', async () => {

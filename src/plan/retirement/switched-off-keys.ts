@@ -8,14 +8,16 @@ import { count } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { lossesIn } from '../../keys/allowed-losses.ts';
 import { impossibleUses } from '../../keys/idle-uses.ts';
-import { type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
+import { isKeyRef, type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
+import { isPublicKey } from '../../keys/public-key.ts';
 import type { KeyEntry } from '../../ledger/entry.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import type { PlanItem, PlanStepLine } from '../../plan-model/model.ts';
 import type { Draft } from '../draft.ts';
+import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { factOf } from '../steps/gated-steps.ts';
-import type { PreviewContext } from '../steps/step-preview.ts';
+import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 
 /** The warning names at most this many keys. */
 const NAMED = 3;
@@ -28,25 +30,65 @@ interface PlannedWork {
 const switchedOffUses = (key: KeyRecord, { uses }: KeyEntry): readonly Usage[] =>
   uses.filter((use) => key.attributes[use] === false);
 
+interface WithoutCopy {
+  readonly action: 'block' | 'skip' | 'duplicate';
+  readonly reason: string;
+}
+
 /** Call it after the preview of the steps. Returns null if the key may move. */
-export function whyNoNewCopy(
-  { record, there, calls, scope }: Draft,
-  { gate, playbook }: PreviewContext,
-): string | null {
-  if (record === null || there !== null) return null;
-  const entry = gate?.ledger.find(record);
+export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): Promise<WithoutCopy | null> {
+  const [{ record, there, calls, scope }, { gate, playbook }] = [draft, context];
+  if (record === null || there !== null || gate === undefined) return null;
+  const entry = gate.ledger.find(record);
   if (!entry?.isSwitchedOff) return null;
 
   const isBackup = playbook.finally.some(({ spec }) => spec.establishes === 'backup');
-  if (!calls.some(({ step }) => factOf(step, playbook) === (isBackup ? 'packed' : 'copy'))) return null;
-
+  const call = calls.find(({ step }) => factOf(step, playbook) === (isBackup ? 'packed' : 'copy'));
+  if (call === undefined) return null;
+  const off = { own: switchedOffUses(record, entry), public: switchedOffPublicUses(call, record, gate.ledger) };
   const needless = [...impossibleUses(record), ...lossesIn(scope.inputs?.allow_lost)];
-  const lost = switchedOffUses(record, entry).filter((use) => !needless.includes(use));
+  const lost = [...off.own.filter((use) => !needless.includes(use)), ...(isBackup ? off.public : [])];
   if (lost.length === 0) return null;
 
-  const copy = isBackup ? 'a key that is restored from this backup' : 'a new copy';
-  const way = wayToSwitchOn(switchingRuns(entry.decryption, entry.encryption));
-  return `the old key is retired, so ${copy} could not ${lost.join(', ')}; ${way}`;
+  const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn(switchingRuns(entry.decryption, entry.encryption))}`;
+  if (!isBackup) return { action: 'block', reason: `the old key is retired, so a new copy ${lack}` };
+
+  // A nightly backup must go on for the other keys.
+  const findings = await previewCalls(call.step, callsBeforeRetirement(call, record, off), [], context);
+  const earlierFile = findings.flat().find(({ level }) => level === 'duplicate');
+  return earlierFile === undefined
+    ? { action: 'skip', reason: `the old key is retired, so a key that is restored from a new file ${lack}` }
+    : { action: 'duplicate', reason: `${earlierFile.reason}, from before its retirement` };
+}
+
+function switchedOffPublicUses({ args }: PreviewedCall, { locator }: KeyRecord, ledger: Ledger): readonly Usage[] {
+  const publicKey = args['public-key'];
+  if (!isPublicKey(publicKey)) return [];
+  const entry = ledger.find({ locator: { ...locator, ...publicKey.name, class: 'public', uniqueId: undefined } });
+  if (!entry?.isSwitchedOff) return [];
+  return (['encrypt', 'wrap'] as const).filter(
+    (use) => entry.uses.includes(use) && publicKey.traits?.[use] === 'false',
+  );
+}
+
+/**
+ * Returns the arguments with which put-key would have been called while the key had all its uses. A key that cannot
+ * encrypt has another kind of fingerprint than before, so a second call finds its file by the check value.
+ */
+function callsBeforeRetirement(
+  { args }: PreviewedCall,
+  record: KeyRecord,
+  off: Readonly<Record<'own' | 'public', readonly Usage[]>>,
+): readonly PreviewedCall['args'][] {
+  const { like, 'public-key': publicKey } = args;
+  if (!isKeyRef(like)) return [];
+  const attributes = { ...record.attributes, ...Object.fromEntries(off.own.map((use) => [use, true])) };
+  const traits = Object.fromEntries(off.public.map((use) => [use, 'true']));
+  return [like.locator.fingerprint, null].map((fingerprint) => ({
+    ...args,
+    like: { ...like, locator: { ...like.locator, fingerprint }, record: { ...record, attributes } },
+    ...(isPublicKey(publicKey) && { 'public-key': { ...publicKey, traits: { ...publicKey.traits, ...traits } } }),
+  }));
 }
 
 export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger): readonly string[] {
