@@ -273,10 +273,10 @@ test.each([
   expect(await plan('handover-2-pack')).toContain(warning);
   expect(await plan('hsm-backup')).toMatch(/^exit 0.*from before its retirement/);
 
-  const files = readdirSync(london.dir, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.wrap'));
-  for (const name of files) rmSync(join(london.dir, name));
+  const files = readdirSync(berlin.dir, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.wrap'));
+  for (const name of files) rmSync(join(berlin.dir, name));
   const screen = await screenOf(london, 'run', 'hsm-backup', '--yes', ...options);
-  expect(screen).toMatch(/^exit [13].*restored from a new file could not .*keyferry rollback/);
+  expect(screen).toMatch(/^exit 1.*restored from a new file could not .*keyferry rollback/);
 });
 
 test('the receipt of a simulator clears no real key', async () => {

@@ -45,12 +45,14 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
   const isBackup = playbook.finally.some(({ spec }) => spec.establishes === 'backup');
   const call = calls.find(({ step }) => factOf(step, playbook) === (isBackup ? 'packed' : 'copy'));
   if (call === undefined) return null;
-  const off = { own: switchedOffUses(record, entry), public: switchedOffPublicUses(call, record, gate.ledger) };
+  const publicKey = retiredPublicKey(call, record, gate.ledger);
+  const off = { own: switchedOffUses(record, entry), public: publicKey?.uses ?? [] };
   const needless = [...impossibleUses(record), ...lossesIn(scope.inputs?.allow_lost)];
   const lost = [...off.own.filter((use) => !needless.includes(use)), ...(isBackup ? off.public : [])];
   if (lost.length === 0) return null;
 
-  const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn(switchingRuns(entry.decryption, entry.encryption))}`;
+  const runs = new Set(switchingRuns(entry.decryption, entry.encryption, publicKey?.entry.encryption));
+  const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn([...runs])}`;
   if (!isBackup) return { action: 'block', reason: `the old key is retired, so a new copy ${lack}` };
 
   // A nightly backup must go on for the other keys.
@@ -61,14 +63,18 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
     : { action: 'duplicate', reason: `${earlierFile.reason}, from before its retirement` };
 }
 
-function switchedOffPublicUses({ args }: PreviewedCall, { locator }: KeyRecord, ledger: Ledger): readonly Usage[] {
+/** Returns the public key that the call takes along, with the uses that the retirement has switched off. */
+function retiredPublicKey(
+  { args }: PreviewedCall,
+  { locator }: KeyRecord,
+  ledger: Ledger,
+): { readonly entry: KeyEntry; readonly uses: readonly Usage[] } | undefined {
   const publicKey = args['public-key'];
-  if (!isPublicKey(publicKey)) return [];
+  if (!isPublicKey(publicKey)) return undefined;
   const entry = ledger.find({ locator: { ...locator, ...publicKey.name, class: 'public', uniqueId: undefined } });
-  if (!entry?.isSwitchedOff) return [];
-  return (['encrypt', 'wrap'] as const).filter(
-    (use) => entry.uses.includes(use) && publicKey.traits?.[use] === 'false',
-  );
+  if (!entry?.isSwitchedOff) return undefined;
+  const off = (['encrypt', 'wrap'] as const).filter((use) => publicKey.traits?.[use] === 'false');
+  return { entry, uses: off.filter((use) => entry.uses.includes(use)) };
 }
 
 /**
