@@ -159,7 +159,7 @@ export class FileLife {
       this.unlist('target');
     } else if (screen.includes('write its IV and SHA-256') && newIv !== undefined)
       this.#list('target', newIv, hash('sha256', this.#content));
-    else if (screen.includes('write its present SHA-256 there') && this.#writer === 'source')
+    else if (screen.includes('write its present SHA-256 into its row') && this.#writer === 'source')
       this.#list('source', this.#ivFor('source') ?? '', hash('sha256', this.#content));
     else if (/take it off the list|there is no file/.test(screen)) this.unlist('source');
   }

@@ -2,11 +2,12 @@
 
 import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { FileReading } from '../../device/built-in/file-record.ts';
+import type { ListedRow } from '../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
 import { ListedFileOwner } from './listed/owner.ts';
-import { proveResult } from './listed/result-proof.ts';
+import { proveResult, tryKey } from './listed/result-proof.ts';
 
 /** The device is not open, or cannot show whether it has the right key. */
 const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-missing']);
@@ -15,6 +16,9 @@ const UNTESTED: ReadonlySet<string> = new Set(['device-unknown', 'capability-mis
 const OWNERS = new WeakMap<OpenDevices, ListedFileOwner>();
 
 const NOT_COMPARED: FileVerification = { method: 'record', strength: 'none', result: 'not-compared' };
+
+const UNDECLARED =
+  'it has changed since it was re-encrypted; if its application has written it, write its SHA-256 into the new manifest';
 
 /**
  * Rejects unless the result agrees with its row in the manifest, can be read with the key that is on the device now,
@@ -30,8 +34,10 @@ export async function verifyResult(
   try {
     const file = await owner.observe(path);
     const { name, objection } = await owner.stateOf(file, { manifest, devices });
-    const isRewrapped = name === 'rewritten' && isAuthenticated(file);
-    const proof = isRewrapped ? null : await proveResult(path, devices, { isThorough: true });
+    const isRewritten = name === 'rewritten';
+    if (isRewritten && !isAuthenticated(file) && !(await isDeclared(file, rowsFor(owner, path, manifest), devices)))
+      throw new KeyferryError('file-changed', UNDECLARED, { scope: 'item' });
+    const proof = isRewritten ? null : await proveResult(path, devices, { isThorough: true });
     if (objection !== null) throw new KeyferryError('data-invalid', objection, { scope: 'item' });
     return proof === null ? NOT_COMPARED : { ...proof, result: 'same' };
   } catch (error) {
@@ -44,4 +50,27 @@ export async function verifyResult(
 function isAuthenticated({ latest }: FileReading): boolean {
   const { isOfService, algorithm = '' } = latest?.result ?? {};
   return isOfService === true || algorithm === 'aes-gcm' || dataKeyAlgorithm(algorithm)?.isAuthenticated === true;
+}
+
+function rowsFor(owner: ListedFileOwner, path: string, manifest: string | null): readonly ListedRow[] {
+  const lists = manifest === null ? [] : [`${manifest}.new`, manifest];
+  return lists.filter((list) => owner.manifestAt(list)?.isReadable).flatMap((list) => owner.rowsOf(path, list));
+}
+
+/** True if a row has the digest of the present content, or has no digest and an IV that an application has chosen. */
+async function isDeclared(
+  { path, current: { record } }: FileReading,
+  rows: readonly ListedRow[],
+  devices: OpenDevices,
+): Promise<boolean> {
+  if (record === null) return false;
+  const { original, result } = record;
+  for (const { values } of rows) {
+    const iv = values.iv?.toLowerCase() ?? result.iv;
+    const { sha256 } = values;
+    if (sha256 === undefined && (iv === original.iv || iv === result.iv)) continue;
+    const { outcome } = await tryKey(path, { encryption: { ...result, iv }, record, devices, sha256 });
+    if (outcome === 'proven' || (outcome === 'readable' && sha256 === undefined)) return true;
+  }
+  return false;
 }

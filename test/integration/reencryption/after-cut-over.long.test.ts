@@ -17,7 +17,7 @@ import {
   withListedFiles,
 } from '../../support/files/listed-data.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
-import { filesUnder } from '../../support/playbooks/playbook-fixture.ts';
+import { filesUnder, materialsOn } from '../../support/playbooks/playbook-fixture.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 
@@ -26,8 +26,8 @@ async function cutOver() {
   const fixture = new MigrationFixture();
   await fixture.fill('archive-', 1);
   const key = filesUnder(fixture).keys.get(OLD_KEY)?.old ?? '';
-  const write = (manifest: string) => {
-    const [content, iv] = [randomBytes(200), randomBytes(16)];
+  const write = (manifest: string, content: Buffer = randomBytes(200)) => {
+    const iv = randomBytes(16);
     const cipher = createCipheriv('aes-256-cbc', key, iv);
     const row = `a,${OLD_KEY},aes-cbc,${iv.toString('hex')}`;
     fixture.write('a', Buffer.concat([cipher.update(content), cipher.final()]));
@@ -57,6 +57,38 @@ test('a rewritten file waits for its digest', async () => {
   declare();
   expect(await migrate()).toMatch(/^exit 0: .*can go/);
   expect(read()).toEqual(content);
+});
+
+const TEXT = Buffer.from('A line of readable text.\n'.repeat(40));
+
+test('verify accepts a rewritten file by its new IV or its digest, and notices damage', async () => {
+  const { fixture, write } = await cutOver();
+  const { declare } = write('files.csv.new', TEXT);
+  await fixture.json(0, 'verify', '--all');
+  declare();
+  await fixture.json(0, 'verify', '--all');
+  fixture.write('a', readFile(fixture, 'a').fill(0, 500, 516));
+  await fixture.json(5, 'verify', '--all');
+});
+
+test('an IV that the application has stored in the old manifest is saved before that row is undone', async () => {
+  const { fixture, write, read, migrate } = await cutOver();
+  const before = readFile(fixture, 'files.csv');
+  write('files.csv', TEXT);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*first copy the IV .* and then undo/);
+  fixture.write('files.csv.new', readFile(fixture, 'files.csv'));
+  fixture.write('files.csv', before);
+  expect(await migrate()).toMatch(/^exit 0: .*can go/);
+  expect(read()).toEqual(TEXT);
+});
+
+test('a new manifest that is written again names the file whose IV it cannot know', async () => {
+  const fixture = await withListedFiles();
+  await fixture.migrate(0, ...ALL);
+  rmSync(join(fixture.dir, `${MANIFEST}.new`));
+  const cipher = createCipheriv('aes-256-cbc', materialsOn(fixture, 'target').get(OLD_KEY) ?? '', randomBytes(16));
+  fixture.write('data/a.bin', Buffer.concat([cipher.update(TEXT), cipher.final()]));
+  expect(await screenOf(fixture, 'migrate', '--yes', ...ALL)).toMatch(/Check the rows of these files[^:]*: a.bin /);
 });
 
 test('text that a late application has written with the old IV is in doubt until a digest names its IV', async () => {

@@ -196,7 +196,8 @@ async function whyInDoubt(
   return (
     `it was converted with another ${cell} than its row has now, and has been written since, so keyferry keeps both files and their keys; ` +
     `if it is damaged, move it away, give ${original} its name, and convert that again; ` +
-    'if it is right, undo the change of its row, or write its present SHA-256 there'
+    'if it is right, write its present SHA-256 into its row, ' +
+    'or first copy the IV with which its application reads it into the new manifest, and then undo the change of its row'
   );
 }
 

@@ -146,7 +146,10 @@ async function rewrittenCells(
   const wasCommitted = hasOriginal || hasIv(earlier ?? row, result);
   // Under a moved key, both keys read a file whose result was deleted before its cut-over.
   if (!wasCommitted && (reading === null || hasOtherMaterial(record) === false)) return null;
-  if (reading === null) onUnproven();
+  // The application may keep a newer IV in a manifest that was moved away, and CBC does not show a wrong one.
+  const isIvGuessed =
+    earlier === undefined && result.iv !== '' && !result.isIvInFront && result.algorithm !== 'aes-gcm';
+  if (reading === null || isIvGuessed) onUnproven();
   const cells = reading?.key === 'old' ? oldCells(row, record) : newCells(row, record);
   // The digest of the manifest belongs to the content from before.
   const sha256 = earlier?.sha256 === row.sha256 ? '' : (earlier?.sha256 ?? '');
