@@ -87,6 +87,8 @@ export class ListedFiles {
   /** Maps the path of a file to the result that its newest cut-over has put in place. */
   readonly #cutOvers = new Map<string, CutOver | undefined>();
   readonly #unconvertedRows = new Set<string>();
+  /** The files whose newest cut-over could not write the new manifest. */
+  readonly #withoutNewRow = new Set<string>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
   #listedPaths: ReadonlySet<string> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
@@ -160,6 +162,16 @@ export class ListedFiles {
 
   noteCutOver(path: string, result: CutOver | undefined): void {
     this.#cutOvers.set(path, result);
+  }
+
+  noteNewRow(path: string, isWritten: boolean): void {
+    if (isWritten) this.#withoutNewRow.delete(path);
+    else this.#withoutNewRow.add(path);
+  }
+
+  /** True if a run has put the file in place, and has not failed to write the new manifest. */
+  hasFinishedCutOver(path: string): boolean {
+    return this.placeOf(path) === 'in-place' && !this.#withoutNewRow.has(path);
   }
 
   /** Says what runs have done with the files of this old device. A cut-over that was rolled back does not count. */

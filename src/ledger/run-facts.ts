@@ -15,6 +15,7 @@ import { readHash } from '../keys/hmac-hash.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator, locatorName, renamed } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
+import { isUnwrittenManifest } from '../plan-model/causes.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, namedDifferences, onlyCompletesCopy } from '../plan-model/facts.ts';
 import { listedHashIn } from '../plan-model/key-list.ts';
@@ -40,6 +41,7 @@ import type { MovedManifest } from './moved-manifest.ts';
 import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
+  readonly leftovers?: readonly { readonly object: string }[];
   readonly plan: PlanHead;
   /** The phase of the run. */
   readonly state: string;
@@ -409,6 +411,7 @@ class RunFacts {
     if (isData && ending === 'done') files.noteWriter(path, run);
     if (isCommit && ending === 'done') files.noteCutOver(path, this.#committed.get(stored.item.index));
     const isDone = ending === 'done' || ending === 'found';
+    if (isCommit && isDone) files.noteNewRow(path, !this.#record.leftovers?.some(isUnwrittenManifest));
     if (isData && !isDone && row !== undefined) files.noteUnconverted(path, row.values);
     const earlier = files.stateOf(path);
     if (earlier !== undefined && (ending === 'pending' || ending === 'left-out')) return;

@@ -28,7 +28,7 @@ import { aroundRun, comparedJson, withComparison } from '../session/runs/compare
 import { continueRun } from '../session/runs/continue-run.ts';
 import { keyListOf, planFor, withReadyRun } from '../session/runs/ready-run.ts';
 import { keysToRetry } from '../session/runs/retry-run.ts';
-import { nothingToRollBack, rollbackJson, withRollback } from '../session/runs/roll-back-run.ts';
+import { nothingToRollBack, owesManifest, rollbackJson, withRollback } from '../session/runs/roll-back-run.ts';
 import { start } from '../session/runs/start-run.ts';
 import { readRunRecord } from '../standing/run-record.ts';
 import { countVerdict, NONE_VERIFIED } from '../workflows/checks/verify-run.ts';
@@ -277,7 +277,8 @@ async function rollBack(
   run: string,
   { confirm }: RollbackOptions,
 ): Promise<RunOutcome | null> {
-  const { undoes } = workOf((await recordOf(options.home, run)).plan);
+  const record = await recordOf(options.home, run);
+  const { undoes } = workOf(record.plan);
   return await withRollback(call.caller, options, run, async (ready) => {
     const items: RollbackDocument['items'][number][] = [];
     const keys: number[] = [];
@@ -286,8 +287,9 @@ async function rollBack(
       if (item.stays === null && item.index !== null) keys.push(item.index);
     }
     const stay = items.filter(({ action }) => action === 'stay').length;
-    if (keys.length === 0 && stay > 0) throw nothingToRollBack(run);
-    if (keys.length === 0) return null;
+    const isIdle = keys.length === 0 && !owesManifest(record);
+    if (isIdle && stay > 0) throw nothingToRollBack(run);
+    if (isIdle) return null;
     await requireYes(call, confirm, () => ({ run, items, summary: { delete: keys.length, stay } }));
     return outcomeOf(await ready.start(keys, call.follow));
   });

@@ -86,7 +86,8 @@ export class PlannedStages {
 
   documentOf(stage: Stage): StageDocument {
     const { status, document } = this.#planOf(stage);
-    if (status.state !== 'later') return document;
+    const onlyUpdatesList = status.summary.move === 0 && this.consentFor(stage).isRereading && this.isAllowed(stage);
+    if (status.state !== 'later') return onlyUpdatesList ? { ...document, onlyUpdatesList } : document;
     return { ...document, isLater: true, expected: amountOf(status), exposesPlaintext: status.exposesPlaintext };
   }
 
@@ -203,7 +204,7 @@ async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStat
   for (const { action, source } of items) {
     if (action !== 'duplicate' || source.kind !== 'file') continue;
     const isBehind = fileStates.isNewRowBehind(await fileStates.observe(source.path), stage.input?.manifest ?? '');
-    if (isBehind || ledger.files.placeOf(source.path) !== 'in-place') count += 1;
+    if (isBehind || !ledger.files.hasFinishedCutOver(source.path)) count += 1;
   }
   return count;
 }

@@ -2,7 +2,9 @@
 import { Interruption } from '../errors/interruption.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { MigrationPlan } from '../plan-model/migration-plan.ts';
+import { stageOf } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
+import { isConverting } from '../playbook/stages.ts';
 import type { MigrationDocument, Wait } from '../report/documents.ts';
 import { summaryJson } from '../report/json.ts';
 import { openWorkJson, waitsOf } from '../report/open-work-json.ts';
@@ -106,11 +108,14 @@ function unlistedIn(tasks: readonly Task[], migration: FollowedMigration): Migra
 
 const stoppedRun = ({ runs = [] }: Parts): RunResult | undefined => runs.findLast(({ exitCode }) => exitCode !== 0);
 
-/** True if the only fault of a finished run is that keys have failed, and if those have arrived since. */
+/** True if the only fault of a finished run is that keys or files have failed, and if those have arrived since. */
 function isMadeGood(result: RunResult, ledger: Ledger): boolean {
   const { run, state, exitCode, plan, leftovers, counts } = result;
   const hasOnlyFailedKeys = exitCode === 1 && state === 'done' && leftovers.length + counts.needsAttention === 0;
-  if (!hasOnlyFailedKeys || counts.failed === 0 || !['move', 'replace'].includes(workOf(plan).kind)) return false;
+  if (!hasOnlyFailedKeys || counts.failed === 0) return false;
+  if (isConverting(stageOf(plan)) || stageOf(plan) === 'cut-over')
+    return ![...ledger.files.states].some((file) => file.run === run && file.state === 'failed');
+  if (!['move', 'replace'].includes(workOf(plan).kind)) return false;
   // The ledger keeps the newest outcome of a key, so a later success has taken the place of the failure.
   for (const { outcomes } of ledger.keys())
     if (outcomes.some((outcome) => outcome.by.run === run && outcome.state === 'failed')) return false;

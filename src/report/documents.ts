@@ -402,6 +402,8 @@ export interface StageDocument {
   readonly differences: readonly string[];
   /** Sentences about the objects and files that the stage creates, changes or destroys for good. */
   readonly effects?: readonly string[];
+  /** True if the stage changes no listed file, and runs because the new manifest or the ledger is behind. */
+  readonly onlyUpdatesList?: true;
   /** True if the playbook of the stage does not come with keyferry. */
   readonly isOwnPlaybook?: true;
   /** True if only the keys that an earlier stage creates can show whether this stage needs plaintext. */

@@ -148,16 +148,18 @@ function migration(situation: Situation, { unfinished, hasWork, plan }: Progress
   const wave = unfinished === undefined ? dueWave : unfinished.wave;
   const due = unfinished?.due ?? dueIn(situation, wave);
   if (plan?.isOpen === false) return afterPlan({ wave, planFile: plan.path }, hasWork ? [] : due);
-  const options = [...due.flatMap((kind) => TASK_KINDS[kind].option ?? []), ...(unfinished?.options ?? [])];
+  const given = unfinished?.options ?? [];
+  const options = [...due.flatMap((kind) => TASK_KINDS[kind].option ?? []), ...given];
   // Files are re-encrypted before they are put in place, and people decide about each of the two.
   const option = options.includes('allow-plaintext') ? 'allow-plaintext' : options[0];
+  const flags = [...new Set([option ?? [], given].flat())].map((each) => `--${each}`);
   const command = migrateCommand({ wave, planFile: plan?.path });
   const named = unfinished === undefined ? choices.filter((each) => each !== '') : [];
   const isUnordered = named.length > 1 && !areNumbered(named);
   const before = isUnordered
     ? [`Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`]
     : [];
-  return { command: option === undefined ? command : `${command} --${option}`, before, wave };
+  return { command: [command, ...flags].join(' '), before, wave };
 }
 
 /** A wave that has begun is finished first. Objects without a wave come last, and have the empty name. */

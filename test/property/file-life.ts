@@ -1,9 +1,9 @@
 /** The life of one listed file with random content under CBC, where a wrong key or IV gives no error. */
 import { createCipheriv, createDecipheriv, hash, randomBytes } from 'node:crypto';
-import { existsSync, promises, readFileSync, rmSync } from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
+import { withoutRoomFor } from '../support/files/full-disk.ts';
 import { OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
@@ -89,14 +89,7 @@ export class FileLife {
   }
 
   async withFullDisk(name: string): Promise<void> {
-    const { open } = promises;
-    const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC', syscall: 'open' });
-    promises.open = (path, ...rest) => (String(path).includes(name) ? Promise.reject(full) : open(path, ...rest));
-    syncBuiltinESMExports();
-    await this.command(...CUT_OVER).finally(() => {
-      promises.open = open;
-      syncBuiltinESMExports();
-    });
+    await withoutRoomFor(name, () => this.command(...CUT_OVER));
   }
 
   /** The application uses the new device only after a cut-over, and stores its IV as the manual says. */

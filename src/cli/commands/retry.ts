@@ -3,6 +3,8 @@
  * run.
  */
 
+import { quantity } from '../../encoding/quantities.ts';
+import { nounOf } from '../../plan-model/work.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { recordOf } from '../../session/project/read-run.ts';
 import { keysToRetry } from '../../session/runs/retry-run.ts';
@@ -25,7 +27,7 @@ export async function retry(
   const record = await recordOf(options.home, run);
   const again = keysToRetry(record);
   if (!options.yes)
-    await confirm(shell.io, again === 1 ? 'Retry 1 key?' : `Retry ${again} keys?`, {
+    await confirm(shell.io, `Retry ${quantity(again, nounOf(record.plan))}?`, {
       isEnterYes: changesOnlySimulators(record.plan),
     });
   return await continueAndFollow(shell, options, { run, mode: 'retry', concurrency: options.concurrency ?? null });

@@ -8,7 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { recordOf } from '../../session/project/read-run.ts';
-import { nothingToRollBack, withRollback } from '../../session/runs/roll-back-run.ts';
+import { nothingToRollBack, owesManifest, withRollback } from '../../session/runs/roll-back-run.ts';
 import { isOver } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
@@ -37,7 +37,8 @@ export async function rollback(
       hint: `If you mean the latest run: keyferry rollback ${run} --yes`,
     });
   }
-  const { state, isRollback, counts, plan } = await recordOf(options.home, run);
+  const record = await recordOf(options.home, run);
+  const { state, isRollback, counts, plan } = record;
   const isEnterYes = changesOnlySimulators(plan);
   if (!isOver(state) && !isRollback) {
     if (options.dryRun) {
@@ -59,13 +60,16 @@ export async function rollback(
       allItems: options.items,
       kind: workOf(plan).undoes,
       noun: nounOf(plan),
+      owesManifest: owesManifest(record),
     });
-    if (keys.length === 0 && staying > 0) {
+    const isIdle = keys.length === 0 && !owesManifest(record);
+    if (isIdle && staying > 0) {
       if (options.dryRun) return 3;
       throw nothingToRollBack(run);
     }
-    if (options.dryRun || keys.length === 0) return 0;
-    if (!options.yes) await confirm(shell.io, `Roll back ${quantity(keys.length, nounOf(plan))}?`, { isEnterYes });
+    if (options.dryRun || isIdle) return 0;
+    const question = keys.length === 0 ? 'Write the manifest?' : `Roll back ${quantity(keys.length, nounOf(plan))}?`;
+    if (!options.yes) await confirm(shell.io, question, { isEnterYes });
     return (await start(keys, following(shell, options))).exitCode;
   });
 }

@@ -84,6 +84,11 @@ function unchangedLines({ stage, summary: { duplicate } }: StageDocument): strin
   ];
 }
 
+function listLine({ stage, playbook }: StageDocument): string {
+  const work = stage === 'cut-over' ? 'The new manifest will be brought up to date' : 'The manifest will be read again';
+  return escapeControls(`  ${work} (${playbook})`);
+}
+
 /** A migration must have the same inputs in every command, so they belong into its file. */
 export const withInputsIn = (file: string, sentence: string): string =>
   sentence.replace(/use((?: -i \w+=[\w,-]+)+)\.$/, (_all, options: string) => {
@@ -218,6 +223,7 @@ export async function showMigrationPlan(
     ...working.flatMap((stage) => [stageLine(stage, options), ...effectsOf(stage, options)].map(escapeControls)),
     // These steps have work even if they change no key.
     ...plan.stages.flatMap(unchangedLines),
+    ...plan.stages.filter(({ onlyUpdatesList }) => onlyUpdatesList).map(listLine),
   ];
   const lines = [
     ...headLines(plan, styles, final),

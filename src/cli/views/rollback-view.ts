@@ -43,6 +43,8 @@ interface ViewOptions {
   readonly allItems: boolean;
   readonly kind: keyof typeof KINDS;
   readonly noun: string;
+  /** True if an earlier rollback could not write the new manifest. */
+  readonly owesManifest?: boolean;
 }
 
 /** Reads and counts all items, even if it does not print them. */
@@ -98,13 +100,15 @@ const IN_USE = [
   'Data that a key service has encrypted with its copy cannot be decrypted afterwards.',
 ];
 
+const ONLY_MANIFEST = 'The last rollback could not write the new manifest, so it will be brought up to date.';
+
 /** Number of keys of each kind that are shown without `--items`. */
 const SHOWN = 20;
 
 async function showText(
   screen: Screen,
   items: AsyncIterable<RollbackItem>,
-  { run, kind, noun, allItems }: ViewOptions,
+  { run, kind, noun, allItems, owesManifest }: ViewOptions,
 ): Promise<Tally> {
   const { styles } = screen;
   const { heading, stays: stayed, isDeleted } = KINDS[kind];
@@ -133,7 +137,8 @@ async function showText(
   await showTable(screen, columns, [...staying, ...leaving]);
   const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
   if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
-  await screen.result(`${SUMMARIES[kind](tally, noun)}  ${styles.dim(`run ${run}`)}`);
+  const sentence = owesManifest && tally.keys.length === 0 ? ONLY_MANIFEST : SUMMARIES[kind](tally, noun);
+  await screen.result(`${sentence}  ${styles.dim(`run ${run}`)}`);
   if (tally.keys.length > tally.additions && kind === 'copies')
     await screen.result(IN_USE.map(styles.yellow).join('\n'));
   return tally;

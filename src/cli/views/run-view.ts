@@ -2,7 +2,7 @@
 
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
-import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
+import { isEnding, isHeld, isUnwrittenManifest, readReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { isEscrow, stageOf } from '../../plan-model/model.ts';
 import { rewritesRequests } from '../../plan-model/rewriting.ts';
@@ -43,21 +43,32 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   // After a second Ctrl-C, the run is still in the middle of a phase.
   const isCutOff = result.error?.code === 'interrupted' && state !== 'paused';
   const missed = state === 'done' ? missedCount(plan, skippedBy) : 0;
-  const text = isCutOff ? 'Interrupted' : missed > 0 ? 'Incomplete' : phaseWords(state);
-  const isGood = state === 'done' && counts.failed + counts.needsAttention + missed === 0;
+  const isIncomplete = missed > 0 || (['done', 'rolled-back'].includes(state) && lacksManifest(result));
+  const text = isCutOff ? 'Interrupted' : isIncomplete ? 'Incomplete' : phaseWords(state);
+  const isGood = state === 'done' && counts.failed + counts.needsAttention === 0 && !isIncomplete;
   const word = isGood ? styles.green(text) : styles.yellow(text);
-  const lines = [
-    `${word} ${isOver(state) && missed === 0 ? 'in' : 'after'} ${duration(result.seconds)}: ${countsText(result, styles)}  ${styles.dim(`run ${run}`)}`,
-  ];
+  const time = `${isOver(state) && !isIncomplete ? 'in' : 'after'} ${duration(result.seconds)}`;
+  const lines = [`${word} ${time}: ${countsText(result, styles)}  ${styles.dim(`run ${run}`)}`];
   const trial = workOf(plan).kind === 'try' ? [TRIAL] : [];
-  const idle = state === 'done' && missed === 0 ? nothingLeft(result) : null;
+  const idle = state === 'done' && !isIncomplete ? nothingLeft(result) : null;
   return [
     ...lines,
     ...trial,
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
     ...leftoverLines(result.leftovers, styles),
+    ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
     ...(isOver(state) ? defaultLines(plan, styles) : []),
+  ];
+}
+
+const lacksManifest = ({ leftovers }: RunResult): boolean => leftovers.some(isUnwrittenManifest);
+
+function manifestAdvice({ state, plan }: RunResult): string[] {
+  const start = plan.migration === undefined ? 'run the playbook again' : 'repeat migrate --cut-over';
+  return [
+    'The new manifest lacks the present keys and IVs of the files, so the applications must stay stopped.',
+    `To write it, fix the cause, and ${state === 'rolled-back' ? 'repeat the rollback' : start}.`,
   ];
 }
 
@@ -98,7 +109,10 @@ export function leftoverLines(leftovers: RunResult['leftovers'], styles: Styles)
       ? [`… and ${count(ending.length - SHOWN_ENDING)} more that are not deleted yet`]
       : []),
     ...leftovers
-      .filter((left) => !isHeld(left) && !isEnding(left))
+      .filter(isUnwrittenManifest)
+      .map(({ reason }) => `${styles.yellow('The new manifest was not written:')} ${escapeControls(reason)}`),
+    ...leftovers
+      .filter((left) => !isHeld(left) && !isEnding(left) && !isUnwrittenManifest(left))
       .map(
         ({ device, object, reason }) =>
           `${styles.yellow('Left behind')}${device === 'file' ? '' : ` on ${escapeControls(device)}`}: ${escapeControls(object)} (${escapeControls(reason)})`,
@@ -147,6 +161,7 @@ function nextCommands(result: RunResult, run: string): string[] {
   if (counts.failed + counts.needsAttention > 0) next.push(`status ${run} --items`);
   if (!isOver(state) || counts.total === 0) return next;
   if (retryable(result) > 0) return [...next, `retry ${run}`];
+  if (lacksManifest(result)) return state === 'rolled-back' ? [...next, `rollback ${result.run}`] : next;
   if (counts.migrated > 0 && workOf(result.plan).isComparable) next.push(`verify ${run}`);
   if (counts.replaced !== undefined) next.push(`report ${run} --format mapping`);
   const { cannotLeave, leftOut } = result.skippedBy;

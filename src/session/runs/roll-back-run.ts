@@ -1,8 +1,10 @@
 /** Finds out what the rollback of a run would do, and does it for the keys that the operator has agreed to. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { isUnwrittenManifest } from '../../plan-model/causes.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { nounOf, type Work } from '../../plan-model/work.ts';
 import type { RollbackDocument } from '../../report/documents.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { previewRollback, type RunResult, resumeRun } from '../../workflows/engine.ts';
 import { type Caller, type SessionOptions, withProgress } from '../caller.ts';
@@ -35,6 +37,10 @@ export const withRollback = <Result>(
         follow((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys })),
     });
   });
+
+/** True if an earlier rollback could not write the new manifest. The next one starts even if no file is left. */
+export const owesManifest = ({ isRollback, leftovers }: RunRecord): boolean =>
+  isRollback && leftovers.some(isUnwrittenManifest);
 
 export const nothingToRollBack = (run: string): KeyferryError =>
   new KeyferryError('plan-blocked', `Nothing of run ${run} can be rolled back. Nothing was changed.`, {

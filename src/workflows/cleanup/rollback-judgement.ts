@@ -310,7 +310,8 @@ async function isUnchanged(run: JudgedRun, context: SequenceContext, call: Recor
     await requireDevices(run);
     return false;
   }
-  const changed = (how: string) => new KeyferryError('key-stale', `it has changed on ${step.target} since: ${how}`);
+  const where = step.target === 'file' ? '' : ` on ${step.target}`;
+  const changed = (how: string) => new KeyferryError('key-stale', `it has changed${where} since: ${how}`);
   if (answer.state === 'ambiguous') throw changed(answer.reason);
   if (answer.state === 'unfinished') throw changed('it can no longer be used');
   const [violation] = answer.violations;

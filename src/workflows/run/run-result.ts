@@ -2,9 +2,8 @@
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
-import { HELD } from '../../plan-model/causes.ts';
+import { HELD, isUnwrittenManifest } from '../../plan-model/causes.ts';
 import type { Leftover } from '../calls/leftovers.ts';
-import { failedStep } from '../calls/leftovers.ts';
 import type { RunState } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
 import type { RunResult } from './run-interface.ts';
@@ -25,8 +24,7 @@ async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promis
   if (run.stop.isInterrupted && state !== 'done') codes.add(130);
   if (error !== null) codes.add(error.exitCode);
   // Without their manifest, applications cannot read the files that the run has replaced or put back.
-  const manifests = run.playbook.finally.filter(({ spec }) => spec.isRewritten === true).map(failedStep);
-  if (run.leftovers.list().some(({ object }) => manifests.includes(object))) codes.add(1);
+  if (run.leftovers.list().some(isUnwrittenManifest)) codes.add(1);
   const counts = run.journal.counts();
   // After a rollback, the exit code ignores keys that had failed before. Keys that could not be rolled back give exit
   // code 1.

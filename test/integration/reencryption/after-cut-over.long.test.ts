@@ -5,6 +5,7 @@ import { chmodSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCli } from '../../support/cli/built-cli.ts';
+import { withoutRoomFor } from '../../support/files/full-disk.ts';
 import {
   encryptFile,
   HEADING,
@@ -143,6 +144,33 @@ test('the screens ask for a new manifest that is behind, and it keeps its mode',
   await fixture.migrate(0, '--cut-over');
   expect([read(), statSync(path).mode & 0o777]).toEqual([content, 0o660]);
   expect((await fixture.migrate(0, '--cut-over')).runs).toEqual([]);
+});
+
+test('a cut-over writes the manifest that had no room, even if no row changes', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 1, { isExportable: false });
+  const iv = randomBytes(16);
+  const cipher = createCipheriv('aes-256-cbc', filesUnder(fixture).keys.get(OLD_KEY)?.old ?? '', iv);
+  fixture.write('a', Buffer.concat([cipher.update(randomBytes(32)), cipher.final()]));
+  fixture.write('deks.csv', `${HEADING}a,${OLD_KEY},aes-cbc,${iv.toString('hex')}\n`);
+  fixture.describe(`deks: deks.csv\n${STATED}`);
+  const migrate = () => screenOf(fixture, 'migrate', '--yes', ...ALL);
+
+  const failed = await withoutRoomFor('.new.keyferry-part', migrate);
+  expect(failed).toMatch(/^exit 1: .*Incomplete.*must stay stopped.*Next: .*migrate --allow-plaintext --cut-over/);
+  expect(failed).not.toContain('keyferry verify');
+  expect(await migrate()).toMatch(/^exit 0: .*The new manifest will be brought up to date/);
+  expect(readFile(fixture, 'deks.csv.new')).toEqual(readFile(fixture, 'deks.csv'));
+
+  renameSync(join(fixture.dir, 'deks.csv.new'), join(fixture.dir, 'deks.csv'));
+  expect(await migrate()).toMatch(/^exit 0: .*nothing to do.*can go/);
+});
+
+test('one migrate makes good the files that had no room in a paused conversion', async () => {
+  const fixture = await withListedFiles();
+  const stopped = await withoutRoomFor('.reencrypted.keyferry-part', () => fixture.migrate(1, ...ALL));
+  expect(stopped.state).toBe('paused');
+  expect((await fixture.migrate(0, ...ALL)).next).toBe('keyferry retire --step 1');
 });
 
 test('a cut-over from another state directory counts', async () => {

@@ -9,6 +9,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { type EncryptedFiles, sha256 } from '../../support/files/encrypted-files.ts';
 import { filesDevice } from '../../support/files/file-actions.ts';
+import { withoutRoomFor } from '../../support/files/full-disk.ts';
 import { filesToReencrypt, PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 
 const TEXT = Buffer.from('an invoice, with some text that is not random. '.repeat(4));
@@ -67,6 +68,16 @@ test('a manifest that has grown gets the IVs of both commits, and a rollback tak
   await succeed('rollback', first);
   expect(lineOf(NEW, 'file-a')).toBe(lineOf('files.csv', 'file-a'));
   expect(encryptedFiles.wrongFiles(NEW)).toEqual(['file-a']);
+});
+
+test('a repeated rollback writes the manifest that had no room', async () => {
+  const first = await commitFirst();
+  await commit();
+  const { code, stdout, stderr } = await withoutRoomFor('.new.keyferry-part', () => cli('rollback', first, '--yes'));
+  expect([code, stdout + stderr]).toEqual([1, expect.stringContaining(`Next: keyferry rollback ${first}`)]);
+  await succeed('rollback', first);
+  expect(lineOf(NEW, 'file-a')).toBe(lineOf('files.csv', 'file-a'));
+  expect((await cli('rollback', first, '--yes')).stdout).toContain('nothing to roll back');
 });
 
 test.each(['left out of the manifest', 'listed by the new manifest'])(
