@@ -90,6 +90,7 @@ export class ListedFiles {
   /** The files whose newest cut-over could not write the new manifest. */
   readonly #withoutNewRow = new Set<string>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
+  #byDigest: Map<string, CutOver> | undefined;
   #listedPaths: ReadonlySet<string> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
   readonly #moves = new Map<string, string>();
@@ -162,6 +163,7 @@ export class ListedFiles {
 
   noteCutOver(path: string, result: CutOver | undefined): void {
     this.#cutOvers.set(path, result);
+    this.#byDigest = undefined;
   }
 
   noteNewRow(path: string, isWritten: boolean): void {
@@ -175,8 +177,9 @@ export class ListedFiles {
   }
 
   /** Says what runs have done with the files of this old device. A cut-over that was rolled back does not count. */
-  historyOf(serial: string): Pick<FileHistory, 'cutOverFrom' | 'wasListedAs'> {
+  historyOf(serial: string): Pick<FileHistory, 'cutOverFrom' | 'resultsInPlace' | 'wasListedAs'> {
     return {
+      resultsInPlace: () => this.#resultsInPlace(),
       wasListedAs: (path, cells) => this.wasListedAs(path, cells),
       cutOverFrom: (path, key) => {
         const result = this.#resultKeys.get(path);
@@ -185,6 +188,14 @@ export class ListedFiles {
         return isNextRotation ? undefined : { originalAt: result.originalAt, ...this.#cutOvers.get(path) };
       },
     };
+  }
+
+  #resultsInPlace(): ReadonlyMap<string, CutOver> {
+    if (this.#byDigest !== undefined) return this.#byDigest;
+    this.#byDigest = new Map();
+    for (const result of this.#cutOvers.values())
+      if (result?.digest !== undefined) this.#byDigest.set(result.digest, result);
+    return this.#byDigest;
   }
 
   wasListedAs(path: string, cells: Cells): boolean {

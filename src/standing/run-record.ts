@@ -144,9 +144,9 @@ export function nothingLeft({
   if (hasWorked || skippedBy.alreadyThere === 0) return null;
   const isMoving = workOf(plan).kind === 'move';
   const there = `${skippedBy.alreadyThere.toLocaleString('en-US')} of ${total.toLocaleString('en-US')} ${nounOf(plan)}s`;
-  // The run may still have added a public key or a certificate to such a key.
+  // The run may still have added a public key or a certificate, or have written a manifest.
   if (isMoving) return `No ${nounOf(plan)} was left to move: ${there} are on the target already.`;
-  return `Nothing was left to do: ${there} were done before.`;
+  return `No ${nounOf(plan)} was left to process: ${there} were done before.`;
 }
 
 /** A run has one of these states only while a process works on it. */

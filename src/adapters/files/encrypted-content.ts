@@ -106,6 +106,8 @@ export interface ContentDigest {
   readonly sha256: string;
   /** True if a wrong key could have given this content. See `looksRandom`. */
   readonly isRandom: boolean;
+  /** False if a wrong IV could have given the first block. */
+  readonly beginsOrderly: boolean;
 }
 
 /**
@@ -119,10 +121,13 @@ export async function contentDigest(
   onPiece: (bytes: number) => void = () => undefined,
 ): Promise<ContentDigest> {
   let isRandom: boolean | undefined;
+  let beginsOrderly: boolean | undefined;
   for await (const piece of overlapping(piecesOf(size, key), passThrough('digest', file, key))) {
     onPiece(piece.length);
     isRandom ??= piece.isRandom;
-    if (piece.sha256 !== undefined) return { sha256: piece.sha256, isRandom: isRandom ?? true };
+    beginsOrderly ??= piece.beginsOrderly;
+    if (piece.sha256 !== undefined)
+      return { sha256: piece.sha256, isRandom: isRandom ?? true, beginsOrderly: beginsOrderly ?? false };
   }
   throw new Error('the last piece has no digest');
 }

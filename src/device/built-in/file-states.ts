@@ -25,7 +25,7 @@ export interface FileStates {
   stateOf(file: FileReading, question: StateQuestion): Promise<FileState>;
   /** Returns null only if the new key, as it is on its device, reads the result that waits or is in place. */
   whyUnreadable(file: FileReading, devices: OpenDevices, sha256?: string): Promise<string | null>;
-  /** True if a cut-over would write another row for this file into the new manifest. */
+  /** True if a cut-over would write another row for this file into the new manifest. Ask for its state first. */
   isNewRowBehind(file: FileReading, manifest: string): boolean;
 }
 
@@ -53,6 +53,8 @@ export interface FileHistory {
   readonly isDataKey: boolean;
   /** Returns the cut-over from the key with this name. */
   cutOverFrom(path: string, key: string): CutOver | undefined;
+  /** Maps the SHA-256 of each result that a cut-over has put in place to that cut-over. */
+  resultsInPlace(): ReadonlyMap<string, CutOver>;
   /** True if a run has read these cells for the file, and has left it unconverted. */
   wasListedAs(path: string, cells: Cells): boolean;
   keysNamed(side: 'old' | 'new', name: string): Promise<readonly Locator[]>;

@@ -3,11 +3,13 @@
  * module on this computer, so that only the plaintext passes between processes. For all other devices, it runs in the
  * engine. No file stays open between two pieces, and only `encrypt` opens one for writing.
  */
+
 import { createHash, type Hash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, looksRandom, withoutPadding } from '../../formats/encrypted-data/data-cipher.ts';
+import { beginsOrderly } from '../../formats/encrypted-data/layout-signs.ts';
 import type { EncryptsData } from '../abilities.ts';
 import type { CryptRequest, CryptResult } from '../adapter.ts';
 import { bulkBytes, discardBytes } from './bulk-bytes.ts';
@@ -40,8 +42,9 @@ export interface PieceRequest extends Omit<CryptRequest, 'direction'> {
 export interface PieceResult extends CryptResult {
   /** Only for the last piece: SHA-256 in hex of the content after `digest`, and otherwise of the file. */
   readonly sha256?: string;
-  /** Only for the first piece of `digest`. See `looksRandom`. */
+  /** Only for the first piece of `digest`. See `looksRandom` and `beginsOrderly`. */
   readonly isRandom?: boolean;
+  readonly beginsOrderly?: boolean;
   /** An error of the file system. It is a value, because a thrown one would arrive in the engine as a bug. */
   readonly fileError?: Pick<NodeJS.ErrnoException, 'message' | 'code' | 'syscall'>;
 }
@@ -126,7 +129,7 @@ async function decrypt(device: EncryptsData, request: PieceRequest, pass: Pass):
     const content = isLast && block > 0 ? withoutPadding(data, block) : data;
     if (task === 'decrypt') return { iv: request.iv, data: content };
     pass.digest.update(content);
-    const guess = request.index === 0 ? { isRandom: looksRandom(content) } : {};
+    const guess = request.index === 0 ? { isRandom: looksRandom(content), beginsOrderly: beginsOrderly(content) } : {};
     discardBytes(data);
     return { iv: request.iv, data: NO_BYTES, ...guess };
   } catch (error) {

@@ -47,15 +47,23 @@ export const IV_INSIDE = `it has its IV elsewhere than at its beginning, so it h
 /** A header that is no longer than this is recognised. That is enough for an HMAC with SHA-512 and a salt. */
 const HEADER_BYTES = 128;
 
+const isControl = (byte: number): boolean => byte < 0x09 || (byte > 0x0d && byte < 0x20);
+
+const isText = (bytes: Uint8Array): boolean =>
+  // The ends of a piece can cut a character.
+  !bytes.some(isControl) && !new TextDecoder().decode(bytes).slice(3, -1).includes('\ufffd');
+
+/** False if the first block could be the noise that CBC makes of it under a wrong, random IV. */
+export function beginsOrderly(content: Uint8Array): boolean {
+  const start = content.subarray(0, 16);
+  return isText(start) || new Set(start).size <= start.length / 2;
+}
+
 /**
  * True if decrypted text begins with two blocks of noise. CBC turns a header into noise, and the block behind it too.
  * A wrong IV spoils only one block.
  */
 export function beginsWithNoise(content: Uint8Array, block: number): boolean {
-  const isControl = (byte: number): boolean => byte < 0x09 || (byte > 0x0d && byte < 0x20);
-  const isText = (bytes: Uint8Array): boolean =>
-    // The ends of a piece can cut a character.
-    !bytes.some(isControl) && !new TextDecoder().decode(bytes).slice(3, -1).includes('\ufffd');
   const [start, later] = [content.subarray(0, 2 * block), content.subarray(HEADER_BYTES, 8 * HEADER_BYTES)];
   if (later.length < 32 || !isText(later) || new Set(start).size < 1.5 * block) return false;
   return !isText(start.subarray(0, block)) && !isText(start.subarray(block));

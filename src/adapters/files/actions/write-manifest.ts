@@ -14,7 +14,7 @@ import { systemReason } from '../../../storage/read-file.ts';
 import { copyRightsAt } from '../access-rights.ts';
 import { writeArtifact } from '../artifact.ts';
 import { attempt, exists, failure } from '../key-file.ts';
-import { currentRows, type ManifestFile } from '../listed/current-rows.ts';
+import { currentRows, type ManifestFile, mistakeInNewRows } from '../listed/current-rows.ts';
 import { changedManifest, readManifest } from '../manifest.ts';
 import { folderFindings } from '../paths.ts';
 import { alone } from '../results.ts';
@@ -35,19 +35,24 @@ export const writeManifest = fileAction({
     input: object({ manifest: required(path('the old manifest')), path: required(path('the new manifest')) }),
     outputs: { path: text('the new manifest') },
   },
-  async preview(_connection, { path: file }) {
+  async preview(_connection, { manifest: old, path: file }) {
     if (file === undefined) return [];
-    if ((await earlierManifest(file)) !== 'foreign') return await folderFindings(file);
-    return [block(`${file} ${FOREIGN}, so it cannot get the new IVs; correct it, or give it another name`)];
+    const earlier = await earlierManifest(file);
+    if (earlier === 'foreign')
+      return [block(`${file} ${FOREIGN}, so it cannot get the new IVs; correct it, or give it another name`)];
+    const mistake = old === undefined ? null : await mistakeIn(earlier, old);
+    return mistake === null ? await folderFindings(file) : [block(`${file} ${mistake}; correct that row first`)];
   },
   // Runs over different rows of one manifest can end at the same time.
   perform: (connection, { args: { manifest: old, path: file } }) =>
     alone(connection, file, async () => {
       const earlier = await earlierManifest(file);
-      if (earlier !== 'foreign') return done({ path: await write(connection, old, file, earlier) });
-      // The foreign file has appeared since the plan. The results are committed, so their IVs go to another path.
+      const obstacle = earlier === 'foreign' ? FOREIGN : await mistakeIn(earlier, old);
+      if (earlier !== 'foreign' && obstacle === null)
+        return done({ path: await write(connection, old, file, earlier) });
+      // The obstacle has appeared since the plan. The results are committed, so their IVs go to another path.
       const written = await write(connection, old, `${file}.${connection.writtenFiles.run}`, null);
-      throw failure(`${file} ${FOREIGN}, so it was left as it is; the keys and IVs of the files are in ${written}`);
+      throw failure(`${file} ${obstacle}, so it was left as it is; the keys and IVs of the files are in ${written}`);
     }),
   /** The call is safe to repeat: the manifest is written atomically, and gets the same content. */
   reconcile: async () => ABSENT,
@@ -55,6 +60,11 @@ export const writeManifest = fileAction({
     `Write ${file}: the rows of ${manifest}, with the new key, algorithm and IV of each file.`,
   ],
 });
+
+async function mistakeIn(earlier: ManifestFile | null, old: string): Promise<string | null> {
+  const mistake = earlier && (await mistakeInNewRows({ path: old, manifest: readManifest(old) }, earlier));
+  return mistake && `has a row that keyferry cannot read and would lose (${mistake})`;
+}
 
 /** Returns the path of the manifest that describes the files: `file`, or `old` if no row has changed. */
 async function write(

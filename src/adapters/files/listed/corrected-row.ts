@@ -128,6 +128,8 @@ function changedCell(path: string, row: Row, record: ReencryptionRecord): string
   const isKnownAlgorithm = ['', original.algorithm, result.algorithm].includes(algorithm);
   if (!isKnownAlgorithm && !namesItsAlgorithm(path, record)) return 'algorithm';
   if (![original.iv, result.iv].includes(iv.toLowerCase())) return 'IV';
+  const newKey = row.cells['new-key'];
+  if (newKey !== undefined && result.isOfService !== true && !isNameOf(newKey, result)) return 'new-key';
   if (hasOtherChoice(row.cells, record)) return 'new-algorithm';
   if (hasOtherEncoding(path, row.cells, record)) return 'encoding';
   const usesAad = original.algorithm === 'aes-gcm' || original.aad !== '';

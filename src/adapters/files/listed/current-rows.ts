@@ -20,8 +20,8 @@ import { FileNames, listedPath } from '../../../storage/file-names.ts';
 import type { Manifest } from '../manifest.ts';
 import { fileFailure } from '../reencryption.ts';
 import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
-import { hasDigest, tryKeys } from './result-proof.ts';
-import { hasOtherMaterial } from './writer.ts';
+import { type Outcome, tryKey, tryKeys } from './result-proof.ts';
+import { failsIfWrong, hasOtherMaterial, takesIvFromRow } from './writer.ts';
 
 type Cells = ManifestRow['values'];
 
@@ -73,16 +73,42 @@ export async function currentRows(
     unlisted.delete(path);
     await giveWay(index);
     const cells = await look(index, path, row.values);
-    // From its cut-over on, applications keep their own columns of a row in the new manifest.
+    // From its cut-over on, applications keep their own columns of a row in the new manifest. Before that, they
+    // can only fill its empty cells.
     const before = earlierRows.get(path);
-    if (cells !== null && before?.others !== undefined && !wasListedAs?.(path, before.values))
-      rows[index] = { ...row, others: { ...row.others, ...before.others } };
+    if (before?.others === undefined) continue;
+    const isTakenOver = cells !== null && !wasListedAs?.(path, before.values);
+    const kept = Object.entries(before.others).filter(([name, cell]) => isTakenOver || (cell && !row.others?.[name]));
+    if (kept.length === 0) continue;
+    rows[index] = { ...row, others: { ...row.others, ...Object.fromEntries(kept) } };
+    changes.set(index, cells ?? {});
   }
   for (const [path, { values, others }] of unlisted) {
     const index = rows.push({ place: '', values, others, problem: null, text: '' }) - 1;
     changes.set(index, { ...values, ...(await look(index, path, values)) });
   }
   return { rows, changes, unproven };
+}
+
+/**
+ * Returns the first mistake in a row of the earlier new manifest that may hold the only copy of an IV, or null. That
+ * manifest also repeats wrong rows of the old one. A row is written again if a record describes its file, or if the
+ * file was never converted.
+ */
+export async function mistakeInNewRows(list: ManifestFile, earlier: ManifestFile): Promise<string | null> {
+  const wrong = earlier.manifest.rows.filter(({ problem }) => problem !== null);
+  if (wrong.length === 0) return null;
+  const texts = new Set(list.manifest.rows.map(({ text }) => text));
+  const paths = new Set(list.manifest.rows.map(({ values }) => values.path));
+  const names = new FileNames();
+  for (const { values, text, problem } of wrong) {
+    if (texts.has(text)) continue;
+    if (values.path === undefined || !paths.has(values.path)) return problem;
+    const file = await readListedFile(listedPath(list.path, values.path, names));
+    const isDescribed = file.isOriginal || file.inPlace !== null;
+    if (!isDescribed && (file.latest !== null || file.hasOriginal)) return problem;
+  }
+  return null;
 }
 
 interface ListedFile extends Run {
@@ -110,7 +136,7 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
     if (cells !== null && times.list > times.earlier) onUnproven();
     return cells;
   }
-  if (inPlace !== null) return newCells(row, inPlace);
+  if (inPlace !== null) return { ...addedDigest(file, inPlace), ...newCells(row, inPlace) };
   // The row may belong to the earlier migration, whose result is the old file of the later one.
   if (isOriginal && record.earlier !== undefined)
     return oldCells(row, record) ?? newCells(row, { result: record.original });
@@ -119,6 +145,19 @@ async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells
   if (committed === undefined)
     return isCopiedRow(file) || hasIv(file.earlier ?? {}, record.result) ? oldCells(row, record) : earlierCells(file);
   return await rewrittenCells(file, seen, committed, onUnproven);
+}
+
+/** A digest that people have added to the new manifest may be the only sign of a damaged result. */
+function addedDigest({ row, earlier }: ListedFile, { result }: ReencryptionRecord): Cells {
+  return earlier?.sha256 !== undefined && row.sha256 === undefined && hasIv(earlier, result)
+    ? { sha256: earlier.sha256 }
+    : {};
+}
+
+/** Tries the new key on the file with the IV, the AAD and the digest of a row. */
+async function tryRow({ path, devices }: ListedFile, record: ReencryptionRecord, cells: Cells): Promise<Outcome> {
+  const { iv = record.result.iv, aad = record.result.aad, sha256 } = cells;
+  return (await tryKey(path, { encryption: { ...record.result, iv, aad }, record, devices, sha256 })).outcome;
 }
 
 /** Returns the cells of a file that an application has written since its commit, with the old or the new key. */
@@ -130,6 +169,11 @@ async function rewrittenCells(
 ): Promise<Cells | null> {
   const { path, row, earlier, devices } = file;
   const { original, result } = record;
+  const hasTwoIvs =
+    earlier !== undefined && takesIvFromRow(result) && row.iv?.toLowerCase() !== earlier.iv?.toLowerCase();
+  const canProveRow = hasTwoIvs && (await failsIfWrong(path, row));
+  if (canProveRow && row.iv !== undefined && (await tryRow(file, record, row)) === 'proven')
+    return { ...newCells(row, record), iv: row.iv, ...(row.aad !== undefined && { aad: row.aad }) };
   const isEdited = (cells: Cells | undefined): boolean =>
     cells !== undefined &&
     ((result.isIvInFront !== true && cells.iv !== undefined && !hasIv(cells, original) && !hasIv(cells, result)) ||
@@ -138,17 +182,23 @@ async function rewrittenCells(
   // Only the application knows an IV that it has chosen itself. Its cells in the old manifest stay there in any case.
   const edited = [earlier, row].find(isEdited);
   if (edited !== undefined) return edited === row ? null : earlierCells(file);
-  // Under a moved key, a late writer can have used the old IV, and only a digest shows that.
-  const withOldIv = { encryption: { ...result, iv: original.iv }, record, devices };
-  const declared = earlier !== undefined && hasIv(earlier, original) && isNameOf(earlier.key, result) && earlier.sha256;
-  if (declared && (await hasDigest(path, withOldIv, declared))) return earlierCells(file) ?? {};
+  // An application can also choose the old IV again. A trial of CBC shows no IV, so it cannot overrule that row.
+  if (earlier !== undefined && hasIv(earlier, original) && isNameOf(earlier.key, result)) {
+    const outcome = await tryRow(file, record, earlier);
+    const isDeclared =
+      !isCopiedRow(file) &&
+      takesIvFromRow(result) &&
+      original.iv !== result.iv &&
+      earlier.algorithm === result.algorithm;
+    const isKept = isDeclared ? outcome !== 'refused' : outcome === 'proven' && earlier.sha256 !== undefined;
+    if (isKept) return earlierCells(file) ?? {};
+  }
   const reading = await tryKeys(path, record, devices);
   const wasCommitted = hasOriginal || hasIv(earlier ?? row, result);
   // Under a moved key, both keys read a file whose result was deleted before its cut-over.
   if (!wasCommitted && (reading === null || hasOtherMaterial(record) === false)) return null;
   // The application may keep a newer IV in a manifest that was moved away, and CBC does not show a wrong one.
-  const isIvGuessed =
-    earlier === undefined && result.iv !== '' && !result.isIvInFront && result.algorithm !== 'aes-gcm';
+  const isIvGuessed = earlier === undefined && takesIvFromRow(result) && result.algorithm !== 'aes-gcm';
   if (reading === null || isIvGuessed) onUnproven();
   const cells = reading?.key === 'old' ? oldCells(row, record) : newCells(row, record);
   // The digest of the manifest belongs to the content from before.

@@ -52,14 +52,21 @@ export class FoundFile {
   async has(mark: FileMark): Promise<boolean> {
     const stats = this.#stats;
     if (stats === undefined || Number(stats.size) !== mark.size || !stats.isFile()) return false;
-    const isSmall = mark.size <= SMALL_BYTES;
-    if (!isSmall && this.#isQuick && this.isUntouched(mark)) return true;
+    if (mark.size > SMALL_BYTES && this.#isQuick && this.isUntouched(mark)) return true;
+    return (await this.digest()) === mark.sha256;
+  }
+
+  /** Returns the SHA-256 in hex, or null if there is no such file or if it is being written. Rejects like `has`. */
+  async digest(): Promise<string | null> {
+    const stats = this.#stats;
+    if (stats === undefined || !stats.isFile()) return null;
+    const isSmall = stats.size <= SMALL_BYTES;
     try {
       this.#sha256 ??= isSmall ? digestOfSmall(this.#path) : await digestOfLarge(this.#path, stats);
-      return this.#sha256 === mark.sha256;
+      return this.#sha256;
     } catch (cause) {
       const { code } = cause as NodeJS.ErrnoException;
-      if (code === 'ENOENT') return false;
+      if (code === 'ENOENT') return null;
       throw failure(`${this.#path} cannot be read (${code})`, cause);
     }
   }

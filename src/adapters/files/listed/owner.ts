@@ -12,7 +12,7 @@ import { objectionTo } from './corrected-row.ts';
 import { isBehind } from './current-rows.ts';
 import { formOf } from './file-form.ts';
 import { ManifestIndex } from './manifest-rows.ts';
-import { readListedFile, readRecord } from './reencrypted-file.ts';
+import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
 import { type KnownMarks, whyUnreadable } from './result-proof.ts';
 import { type Observation, stateFrom } from './state.ts';
 import { writerOf } from './writer.ts';
@@ -35,6 +35,8 @@ export class ListedFileOwner implements FileStates {
   readonly #readsOnce: boolean;
   readonly #manifests = new Map<string, KnownManifest>();
   readonly #files = new Map<string, KnownFile>();
+  /** The files whose proven IV is missing in the new manifest. */
+  readonly #readByOldRow = new Set<string>();
   readonly #marks: KnownMarks | undefined;
   readonly #fileNames: FileNames | undefined;
 
@@ -87,6 +89,7 @@ export class ListedFileOwner implements FileStates {
     };
     const objection = await objectionTo(seen, question);
     const writer = objection === null ? await writerOf(seen, question) : null;
+    if (writer === 'old-row' && seen.newRows.length > 0) this.#readByOldRow.add(file.path);
     return stateFrom(seen, { objection, writer });
   }
 
@@ -95,6 +98,7 @@ export class ListedFileOwner implements FileStates {
   }
 
   isNewRowBehind(file: FileReading, manifest: string): boolean {
+    if (isRewritten(file) && this.#readByOldRow.has(file.path)) return true;
     const row = this.rowsOf(file.path, manifest).at(-1)?.values;
     return row !== undefined && isBehind(file, row, this.#newRowsOf(file.path, manifest).at(-1)?.values);
   }

@@ -216,6 +216,13 @@ export async function hasDigest(
   return (await digestOf(file).catch(nullForItem))?.sha256 === sha256.toLowerCase();
 }
 
+/** Readable content proves only the key. This is true if its first block speaks for the IV too. */
+export async function fitsFirstBlock(path: string, { encryption, devices }: Attempt): Promise<boolean> {
+  const size = Number((await statIfThere(path))?.size ?? 0);
+  const file = encryptedFile(path, { ...encryption, size }, devices);
+  return file !== null && (await digestOf(file).catch(nullForItem))?.beginsOrderly === true;
+}
+
 /** Rejects if the key does not read the file. */
 async function outcomeOf(file: EncryptedFile, isDataKey: boolean, sha256: string): Promise<Outcome> {
   const { algorithm, isOfService } = file.encryption;

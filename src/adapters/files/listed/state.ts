@@ -19,8 +19,9 @@ export interface Observation {
 /**
  * Says who has written a file that was cut over, and that no record describes. `cut-over`: a journal has its digest.
  * `untried`: the new device cannot try its key on this file. `two-rows`: the old key has, but its IV is in doubt.
+ * `old-row`: the new key has, with an IV that only the old manifest knows.
  */
-export type Writer = 'old-key' | 'new-key' | 'cut-over' | 'untried' | 'two-rows' | 'unknown';
+export type Writer = 'old-key' | 'new-key' | 'old-row' | 'cut-over' | 'untried' | 'two-rows' | 'unknown';
 
 export interface Proofs {
   readonly objection: string | null;
@@ -47,7 +48,9 @@ export function stateFrom(seen: Observation, { objection, writer }: Proofs): Fil
   if (writer === 'two-rows') return inDoubt(withTwoRows(seen));
   if (current.record === null) return inDoubt(withoutRecord(seen, writer));
   if (hasResult) return inDoubt(withSecondResult(path));
-  return writer === 'new-key' ? { name: 'rewritten', objection } : inDoubt(withoutProof(seen, writer));
+  return writer === 'new-key' || writer === 'old-row'
+    ? { name: 'rewritten', objection }
+    : inDoubt(withoutProof(seen, writer));
 }
 
 const OFF_THE_LIST = 'test the file with its application and take it off the list';

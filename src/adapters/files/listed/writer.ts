@@ -7,8 +7,8 @@ import type { Cells, CutOver, FileHistory, ListedRow, StateQuestion } from '../.
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { formOf } from './file-form.ts';
-import { isFile } from './found-file.ts';
-import { type Outcome, tryKey } from './result-proof.ts';
+import { FoundFile } from './found-file.ts';
+import { fitsFirstBlock, type Outcome, tryKey } from './result-proof.ts';
 import type { Observation, Writer } from './state.ts';
 
 const cellsIn = (rows: readonly ListedRow[]): Cells | undefined =>
@@ -26,6 +26,8 @@ export async function writerOf(seen: Observation, question: StateQuestion): Prom
     hasRivalRow(seen, question, record) && !(await failsIfWrong(seen.file.path, cellsIn(seen.rows) ?? {}));
   return isUnclear ? 'two-rows' : null;
 }
+
+export const takesIvFromRow = ({ iv, isIvInFront }: Encryption): boolean => iv !== '' && isIvInFront !== true;
 
 const ivIn = (cells: Cells | undefined): string => cells?.iv?.toLowerCase() ?? '';
 
@@ -55,6 +57,9 @@ async function withRecord(seen: Observation, question: StateQuestion, record: Re
   const hasOtherIv = ivIn(row) !== (ivIn(cellsIn(seen.newRows)) || record.result.iv);
   if (mayBeEither && hasOtherIv && row?.sha256 && (await tryOldKey()) === 'proven') return 'old-key';
 
+  const canProveRow = hasOtherIv && takesIvFromRow(record.result) && (await failsIfWrong(seen.file.path, row ?? {}));
+  if (row?.iv !== undefined && canProveRow && (await attempt(record.result, row)) === 'proven') return 'old-row';
+
   // Only the application knows an IV that it has chosen itself, so its owners write it into a manifest.
   const isIvCertain = !mayBeEither || (showsCutOver(seen, record) && !offersBothIvs(seen, record));
   const withNewKey: Outcome[] = [];
@@ -67,8 +72,22 @@ async function withRecord(seen: Observation, question: StateQuestion, record: Re
   const withOldKey = await tryOldKey();
   if (withOldKey === 'proven') return 'old-key';
   if (withOldKey === 'readable' && (isReplaced ?? withNewKey.some((each) => each !== 'untried')))
-    return hasRivalRow(seen, question, record) ? 'two-rows' : 'old-key';
+    return (await isOldIvInDoubt(seen, question, record)) ? 'two-rows' : 'old-key';
   return record.isDataKey === true && withNewKey.every((each) => each === 'untried') ? 'untried' : 'unknown';
+}
+
+/** An application can have got the new manifest, and still use the old device. */
+async function isOldIvInDoubt(
+  seen: Observation,
+  question: StateQuestion,
+  record: ReencryptionRecord,
+): Promise<boolean> {
+  if (hasRivalRow(seen, question, record)) return true;
+  const { original } = record;
+  const [iv, newIv] = [ivIn(cellsIn(seen.rows)), ivIn(cellsIn(seen.newRows))];
+  if (!takesIvFromRow(original) || iv !== original.iv || newIv === iv || newIv.length !== iv.length) return false;
+  const { devices, key = original.key } = question;
+  return !(await fitsFirstBlock(seen.file.path, { encryption: { ...original, key }, record, devices }));
 }
 
 /** A result is also missing if somebody has deleted it before its cut-over. */
@@ -96,7 +115,8 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
   const row = cellsIn(seen.rows);
   if (row === undefined) return null;
   const cutOver = history.cutOverFrom(path, row.key ?? '');
-  if (cutOver?.digest !== undefined && (await hasContent(path, cutOver.digest))) return 'cut-over';
+  if (cutOver?.digest !== undefined && (await new FoundFile(path).digest()) === cutOver.digest) return 'cut-over';
+  if (cutOver === undefined && (await isResultOfOtherPath(path, row, history))) return 'cut-over';
   // People say that a file is old by removing both its record and its new row. A lost manifest says nothing.
   const newRow = seen.hasNewManifest ? seen.newRows.at(-1)?.values : cutOver && { ...row, iv: cutOver.iv ?? '' };
   if (newRow === undefined) return null;
@@ -110,6 +130,14 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
   if (cutOver !== undefined && (await isPutBack(path, cutOver))) return 'old-key';
   // A data key looks random under every key.
   return history.isDataKey ? 'unknown' : await byTrial(path, { row, newRow }, question, history);
+}
+
+/** People rename and copy files after their cut-over, and give them the row from before it. */
+async function isResultOfOtherPath(path: string, row: Cells, history: FileHistory): Promise<boolean> {
+  const results = history.resultsInPlace();
+  if (results.size === 0 || (await failsIfWrong(path, row))) return false;
+  const result = results.get((await new FoundFile(path).digest()) ?? '');
+  return result !== undefined && result.iv !== ivIn(row);
 }
 
 /** True if a person has renamed `NAME.original` back. All later versions were created after that file. */
@@ -144,13 +172,8 @@ function isSameEncryption(one: Cells, other: Cells, { isDataKey }: FileHistory):
 }
 
 /** True if the conversion itself refuses a file that its row does not describe. */
-async function failsIfWrong(path: string, { algorithm = '', sha256 }: Cells): Promise<boolean> {
+export async function failsIfWrong(path: string, { algorithm = '', sha256 }: Cells): Promise<boolean> {
   if (sha256 !== undefined) return true;
   const { algorithms } = await formOf(path, { algorithm });
   return algorithms.every((name) => name === 'aes-gcm' || dataKeyAlgorithm(name)?.isAuthenticated);
-}
-
-async function hasContent(path: string, sha256: string): Promise<boolean> {
-  const size = Number((await statIfThere(path))?.size);
-  return await isFile(path, { size, sha256, modified: '', inode: '' });
 }
