@@ -130,6 +130,13 @@ export function fillsExistingKeys({ each }: Steps): boolean {
   return !untilImport.some(({ device, effect }) => device === line.device && effect === 'create');
 }
 
+/**
+ * True if the plan rotates or renews the material of keys that stay where they are. Only a renewal has the input
+ * `lost`. The first import into a key that somebody else has created is a move.
+ */
+export const maintainsMaterial = (head: Steps & Pick<PlanHead, 'inputs'>): boolean =>
+  workOf(head).kind === 'rotate' || (fillsExistingKeys(head) && head.inputs.lost !== undefined);
+
 const IMPORT = verbs('Import the material of', 'imported', 'Importing key material');
 
 /** The verbs for screens and pages. Signed statements and JSON have those of `workOf`, which never change. */

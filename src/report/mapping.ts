@@ -7,6 +7,7 @@
 import { isAlreadyThere, type StoredItem } from '../journal/journal.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { labelText } from '../keys/key-record.ts';
+import { maintainsMaterial } from '../plan-model/work.ts';
 import { arrivalOf, type KeyArrival } from '../standing/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../standing/run-record.ts';
 import type { SuccessorFiles } from '../standing/successor-files.ts';
@@ -59,6 +60,7 @@ async function* rowsOf(record: RunRecord): AsyncIterable<Mapping> {
 }
 
 export async function* mappedKeysOf(record: RunRecord): AsyncIterable<MappedKey> {
+  if (maintainsMaterial(record.plan)) return;
   for await (const stored of record.items()) {
     const key = mappedKeyOf(record, stored);
     if (key !== null) yield key;

@@ -93,6 +93,31 @@ test('a rotated KMS key without a proof is imported again by a saved plan, and a
   expect(await fixture.labels('target')).toEqual(['disk-0001']);
 });
 
+test('rotated keys with new labels get all their lost material back, and the mapping stays the same', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms', QUICK));
+  await fixture.fill('disk-', 2);
+  // The name of one generation will be in no alias, and the name of the other in the alias of another key.
+  fixture.write('keys.csv', 'label,new-label\ndisk-0001,disk-0002\ndisk-0002,new\n');
+  await fixture.json(0, 'run', 'to-kms', '--keys', 'keys.csv', '--yes');
+  const mapping = async () => (await fixture.json(0, 'report', '--all', '--format', 'mapping')).keys;
+  const moves = await mapping();
+  const options = ['--device', 'account=target', '--device', 'cluster=source', '-i', 'prefix=disk-', '--yes'];
+  fixture.write('rotation.csv', 'label,new-label\ndisk-0001,disk-other\ndisk-0002,\n');
+  await fixture.json(0, 'run', 'kms-rotate', ...options, '--keys', 'rotation.csv', '-i', 'generation=2027');
+  const each = [{ do: 'target.delete-imported-material', with: { key: '${{ key }}' } }];
+  const loss = { keyferry: 1, playbook: 'lose', devices: { target: 'kms' }, keys: { from: 'target' }, each };
+  fixture.write('lose.yaml', JSON.stringify(loss));
+  await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'other');
+
+  const reimport = async (...args: string[]) =>
+    (await fixture.keyferry('run', 'kms-reimport', ...options, '-i', 'lost=never', ...args)).stdout;
+  expect(await reimport('--keys', 'keys.csv')).toMatch(/2 keys cannot be used yet.*\n.*-i generation=NAME/);
+  const last = await reimport('-i', 'generation=2027');
+  expect(last).toContain(': 2 imported');
+  expect(last).not.toContain('cannot be used yet');
+  expect(await mapping()).toEqual(moves);
+});
+
 test('the plan names the inputs that an edited playbook ignores', async () => {
   const fixture = toKms();
   await fixture.fill('disk-', 1);

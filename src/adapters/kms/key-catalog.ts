@@ -128,6 +128,12 @@ export class KeyCatalog {
     return ids.flatMap((id) => this.#entries.get(id) ?? []);
   }
 
+  /** Returns the first key that fits, with the state that it had when it was read. */
+  async find(fits: (entry: CatalogEntry) => boolean): Promise<CatalogEntry | undefined> {
+    await this.load();
+    return [...this.#entries.values()].find(fits);
+  }
+
   /** Returns the sources from which several keys were created. */
   async repeatedSources(): Promise<readonly string[]> {
     this.#loading = null;

@@ -1,6 +1,7 @@
 /** Shows the progress of a run and its result. */
 
 import { count, duration, quantity } from '../../encoding/quantities.ts';
+import { firstNames } from '../../encoding/wording.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
 import { isEnding, isHeld, isUnwrittenManifest, readReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
@@ -56,9 +57,21 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...trial,
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
+    ...unusableLines(result).map((line) => styles.yellow(line)),
     ...leftoverLines(result.leftovers, styles),
     ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
     ...(isOver(state) ? defaultLines(plan, styles) : []),
+  ];
+}
+
+const NAMED_UNUSABLE = 5;
+
+function unusableLines({ unusable = [] }: RunResult): string[] {
+  if (unusable.length === 0) return [];
+  const names = escapeControls(firstNames(unusable, NAMED_UNUSABLE));
+  return [
+    `${quantity(unusable.length, 'key')} cannot be used yet, because other material is still missing: ${names}.`,
+    'Run this playbook with -i generation=NAME for each missing rotation, and without it for the first material.',
   ];
 }
 
@@ -162,6 +175,7 @@ function nextCommands(result: RunResult, run: string): string[] {
   if (!isOver(state) || counts.total === 0) return next;
   if (retryable(result) > 0) return [...next, `retry ${run}`];
   if (lacksManifest(result)) return state === 'rolled-back' ? [...next, `rollback ${result.run}`] : next;
+  if (result.unusable?.length) return next;
   if (counts.migrated > 0 && workOf(result.plan).isComparable) next.push(`verify ${run}`);
   if (counts.replaced !== undefined) next.push(`report ${run} --format mapping`);
   const { cannotLeave, leftOut } = result.skippedBy;

@@ -52,6 +52,8 @@ export interface RunResult {
   readonly skippedBy: SkippedBy;
   /** The first keys that the run left out although its playbook asks for all keys. */
   readonly missed?: readonly StoredItem[];
+  /** The names of the keys that got their material, and still lack the material of another generation. */
+  readonly unusable?: readonly string[];
   /** The steps and the playbook of the plan. They decide which words people see. */
   readonly plan: Pick<PlanHead, 'each'> &
     Partial<Pick<PlanHead, 'document' | 'inputs' | 'leftOutByDefault' | 'migration'>>;

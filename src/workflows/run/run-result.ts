@@ -1,8 +1,11 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
 
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { NOT_USABLE_YET } from '../../keys/generation.ts';
+import { shownName } from '../../keys/key-record.ts';
 import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
 import { HELD, isUnwrittenManifest } from '../../plan-model/causes.ts';
+import { fillsExistingKeys } from '../../plan-model/work.ts';
 import type { Leftover } from '../calls/leftovers.ts';
 import type { RunState } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
@@ -41,6 +44,16 @@ async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promis
   return PRECEDENCE.find((code) => codes.has(code)) ?? [...codes][0] ?? 0;
 }
 
+async function unusableKeys({ plan, journal }: RunContext): Promise<readonly string[]> {
+  if (!fillsExistingKeys(plan)) return [];
+  const names: string[] = [];
+  for await (const { item, verification } of journal.items(['migrated'])) {
+    if (item.source.kind === 'key' && verification?.method.startsWith(NOT_USABLE_YET))
+      names.push(shownName(item.source.record));
+  }
+  return names;
+}
+
 /** The end of a run names at most this many missed keys. */
 const SHOWN_MISSED = 20;
 
@@ -57,6 +70,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     counts: run.journal.counts(),
     skippedBy: run.journal.skippedBy(),
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
+    unusable: await unusableKeys(run),
     plan: run.plan,
     seconds,
     leftovers: [...run.leftovers.list(), ...shared],

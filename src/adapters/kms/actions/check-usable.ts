@@ -7,6 +7,7 @@ import type { KeyMetadata, MacAlgorithmSpec, SigningAlgorithmSpec } from '@aws-s
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import type { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { NOT_USABLE_YET } from '../../../keys/generation.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { object, optional } from '../../../schema/shape.ts';
@@ -145,7 +146,7 @@ export const checkUsable = kmsAction({
   },
   async perform(kms, { args: { key: ref, 'if-complete': ifComplete } }) {
     const lost = ifComplete === true ? await countLost(kms, ref) : 0;
-    if (lost > 0) return done({ method: `not usable yet: ${lost} more to import`, strength: 'none' });
+    if (lost > 0) return done({ method: `${NOT_USABLE_YET}: ${lost} more to import`, strength: 'none' });
     if (!(await roundTrip(kms, ref, await describeKey(kms, ref)))) {
       throw kms.fail('verification-failed', `the ${inWords(ref.locator)} cannot reverse its own operation.`);
     }

@@ -1,15 +1,18 @@
 /**
  * find-key: finds the KMS key that an alias points to, for playbooks that use existing keys. Aliases are the only
- * unique names in KMS; several keys can have the same label or tag.
+ * unique names in KMS; several keys can have the same label or tag. A generation finds its KMS key by its own id.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import { generationId, mayBeGeneration } from '../../../keys/generation.ts';
+import { type KeyRef, type Locator, labelHex, labelText, renamed } from '../../../keys/key-record.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { findTarget } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
-import { importableSpec, isPendingDeletion, labelOf } from '../key-model.ts';
+import { isDenied } from '../errors.ts';
+import type { CatalogEntry } from '../key-catalog.ts';
+import { importableSpec, isPendingDeletion, labelOf, locatorOf } from '../key-model.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
 import { refOf } from '../locate.ts';
 import { specMismatch } from '../routes.ts';
@@ -31,7 +34,7 @@ function objection(region: string, metadata: KeyMetadata, alias: string, like: K
 }
 
 /** Returns the alias that counts, and its key. The key is null if neither alias exists. */
-async function lookUp(
+async function lookUpAlias(
   kms: KmsConnection,
   alias: string,
   earlier: string | undefined,
@@ -40,6 +43,48 @@ async function lookUp(
   if (metadata !== null || earlier === undefined) return [alias, metadata];
   const earlierKey = await findTarget(kms, earlier);
   return earlierKey === null ? [alias, null] : [earlier, earlierKey];
+}
+
+/** A multi-Region key was rotated in the Region that had the primary key at that time. */
+function hasGeneration(kms: KmsConnection, { metadata, tags }: CatalogEntry, { id, label }: Locator): boolean {
+  const { PrimaryKey = {}, ReplicaKeys = [] } = metadata.MultiRegionConfiguration ?? {};
+  const text = labelText(label) ?? '';
+  // If a list of keys gave the KMS key a new label for the rotation, the label of the generation ends with it.
+  const endings = [...text.matchAll(/-/g)].map(({ index }) => labelHex(text.slice(index + 1)));
+  const labels = [labelOf(metadata, tags), ...endings];
+  return [PrimaryKey, ...ReplicaKeys].some(({ Region = kms.region }) => {
+    const serial = kms.serial.replace(kms.region, Region);
+    return labels.some((each) => generationId(locatorOf(serial, metadata, each), text) === id);
+  });
+}
+
+/**
+ * Like `lookUpAlias`. A generation is named after the label of its KMS key, and the alias of that key may have another
+ * name. So the key for which `like` was generated counts first, unless the alias has the whole label of `like`.
+ */
+async function lookUp(
+  kms: KmsConnection,
+  alias: string,
+  earlier: string | undefined,
+  like: KeyRef | undefined,
+): ReturnType<typeof lookUpAlias> {
+  const byAlias = await lookUpAlias(kms, alias, earlier);
+  if (like === undefined || !mayBeGeneration(like.locator)) return byAlias;
+  if (alias.endsWith(labelText(renamed(like).locator.label) ?? '')) return byAlias;
+
+  const isOwner = (entry: CatalogEntry): boolean => hasGeneration(kms, entry, like.locator);
+  const [, metadata] = byAlias;
+  if (metadata !== null) {
+    const tags = await kms.catalog.tagsOf(metadata.KeyId ?? '');
+    if (tags[SOURCE_TAG] === sourceDigest(like) || isOwner({ metadata, tags })) return byAlias;
+  }
+
+  const owner = await kms.catalog.find(isOwner).catch((error: unknown) => {
+    // An existing alias needs no permission to list the keys. KMS refuses the material of another key.
+    if (metadata === null || !isDenied(error)) throw error;
+  });
+  const current = owner ? await kms.describe(owner.metadata.KeyId ?? '') : null;
+  return current === null ? byAlias : ['the id of the generation', current];
 }
 
 export const findKey = kmsAction({
@@ -53,7 +98,7 @@ export const findKey = kmsAction({
   },
   async preview(kms, { like, ...args }) {
     if (args.alias === undefined) return [];
-    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args));
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args), like);
     if (metadata === null) return [block(`${alias} does not exist in ${kms.region}`)];
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) return [block(problem)];
@@ -69,7 +114,7 @@ export const findKey = kmsAction({
       : [existing];
   },
   async perform(kms, { args: { like, ...args } }) {
-    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args));
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args), like);
     if (metadata === null) throw kms.fail('key-not-found', `${alias} does not exist in ${kms.region}.`);
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) throw kms.fail('capability-missing', `${problem}; it was left alone.`);

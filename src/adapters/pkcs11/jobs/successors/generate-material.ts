@@ -3,12 +3,12 @@
  * because the service may lose its copy and then needs the same material again. The label of the new key identifies it:
  * a second call with the same label finds the first key.
  */
-import { createHash } from 'node:crypto';
 import type { Finding } from '../../../../device/adapter.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
 import { key, label } from '../../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
-import { labelHex, locatorName } from '../../../../keys/key-record.ts';
+import { generationId } from '../../../../keys/generation.ts';
+import { labelHex } from '../../../../keys/key-record.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
   generateSecretKey,
@@ -26,14 +26,12 @@ import type { Token } from '../../token.ts';
 const input = object({ like: key('The key of the service that will get the new material'), label });
 type Args = LastingArgsOf<typeof input>;
 
-/** The id depends only on the key of the service and the label, so that an interrupted run finds its key again. */
-const nameFor = ({ like, label: text }: Args): ObjectName => {
-  const id = createHash('sha256')
-    .update(`${locatorName(like.locator)}|${text}`)
-    .digest('hex')
-    .slice(0, 32);
-  return { class: 'secret', type: 'aes', id, label: labelHex(text) };
-};
+const nameFor = ({ like, label: text }: Args): ObjectName => ({
+  class: 'secret',
+  type: 'aes',
+  id: generationId(like.locator, text),
+  label: labelHex(text),
+});
 
 /** With the usage of an ordinary key, so that copies of the key on other HSMs can be compared with it. */
 const materialFor = ({ like, label: text }: Args): NewSecretKey => ({
