@@ -35,7 +35,7 @@ import { provingService, stepsBefore } from './steps/gated-steps.ts';
 import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
-import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
 import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
 import { hasTrials } from './wrapping/trials.ts';
@@ -254,14 +254,12 @@ function draftOf(
 }
 
 /**
- * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. The
- * fingerprints that earlier runs recorded count then. Also finds the copies that a run has accepted with `verify:
- * weak`.
+ * Finds the copies of keys that have no fingerprint, for example because they were retired and have no use left. A
+ * retired key may also have only a fingerprint that the target cannot compute. The fingerprints that earlier runs
+ * recorded count then. Also finds the copies that a run has accepted with `verify: weak`.
  */
-async function findEarlierCopies(
-  drafts: readonly Draft[],
-  { playbook, gate, salt, devices }: PreviewContext,
-): Promise<void> {
+async function findEarlierCopies(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
+  const { playbook, gate, salt, devices } = context;
   const { over } = playbook;
   if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving(playbook)) return;
   const findCopy = async (draft: Draft): Promise<void> => {
@@ -275,7 +273,8 @@ async function findEarlierCopies(
     }
     // `entry.arrival` is never the copy on an escrow device.
     const arrival = [entry.arrival, ...entry.arrivals].find((each) => each?.kind === 'copy' && each.state === 'holds');
-    if (record.locator.fingerprint !== null || arrival === undefined) return;
+    const needsRecord = record.locator.fingerprint === null || (entry.isSwitchedOff && !isComparable(record, context));
+    if (!needsRecord || arrival === undefined) return;
     const { on, copy } = (await gate.findCopy(over.from, record)) ?? {};
     if (!on || !copy?.fingerprint) return;
     const how = arrival.by.run === null ? 'a check found it there' : `run ${arrival.by.run} moved it there`;

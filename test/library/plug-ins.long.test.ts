@@ -74,6 +74,19 @@ describe('the example', () => {
     expect(stored()).toEqual([]);
   });
 
+  test('still has the copy of a key that can no longer encrypt', async () => {
+    const { fixture, json, stored } = aFixture();
+    fixture.write(
+      'migration.yaml',
+      'keyferry: 1\nmigration: own\nfrom: source\nto: target\ninputs: { wrapping_bits: 2048 }',
+    );
+    await json('simulator', 'fill', 'source', '--count', '1');
+    await json('migrate', '--yes');
+    await json('retire', '--step', '1', '--yes');
+    await json('migrate', '--yes');
+    expect(stored()).toHaveLength(1);
+  });
+
   test('starts a plan file only in the version that the plan names', async () => {
     const { fixture, json, failure, fill, stored, install } = aFixture();
     await fill();
@@ -125,6 +138,7 @@ describe('no device is opened', () => {
     ['a module with a syntax error', 'export const = ;', /failed while \S+main.js was loaded/],
     ['a module without an adapter', 'export default {};', /is not in \S+main.js/],
     ['another version of the API', plain('api: 2'), /written for version 2 of keyferry\/adapter.* has version 1/],
+    ['an array of drivers', changed('drivers: { folder }', 'drivers: [folder]'), /drivers must be an object/],
     ['another name', changed("name: 'folder-vault'", "name: 'other'"), /calls itself other/],
   ])('after %s', async (_name, code, message) => {
     const { fixture, failure } = aFixture(code);

@@ -90,6 +90,8 @@ export interface DefinedAdapter {
 
 export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinition<Store>): DefinedAdapter {
   const { name, summary, source, target, generator, dataKeys, actions: own = [] } = definition;
+  if (Array.isArray(definition.drivers))
+    throw new Error('drivers must be an object that names each driver, such as { folder: driver }, and not an array');
   for (const action of own) requireRecovery(action);
   const all: readonly StoreAction<Store>[] = [
     ...COMMON_ACTIONS,

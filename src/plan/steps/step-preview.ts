@@ -235,7 +235,7 @@ function undeclaredComparison({ locator }: KeyRecord, { playbook, devices }: Pre
   });
 }
 
-function isComparable({ locator, attributes }: KeyRecord, { playbook, devices }: PreviewContext): boolean {
+export function isComparable({ locator, attributes }: KeyRecord, { playbook, devices }: PreviewContext): boolean {
   const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
   if (needsChallenge(locator, source, ...arrivalDevices(playbook, devices)))
     return attributes.encrypt === true || attributes.decrypt === true;
