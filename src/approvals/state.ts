@@ -7,6 +7,7 @@
 import { assign, getInitialSnapshot, setup, transition } from 'xstate';
 import type { Entry } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
+import { shownName } from '../keys/key-record.ts';
 import { type ApproverKey, isSignatureOf, readApproverKey } from '../keys/signing-key.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import type { Step } from '../playbook/model.ts';
@@ -187,7 +188,8 @@ export async function requestApproval(step: Step, { journal, generation, now }: 
   const { quorum, validForMs = DEFAULT_VALID_FOR_MS } = step.approval;
   const labels: string[] = [];
   for await (const { item } of journal.items()) {
-    if (item.action === 'move') labels.push(item.label);
+    if (item.action === 'move')
+      labels.push(item.label || (item.source.kind === 'key' ? shownName(item.source.record) : ''));
     if (labels.length === NAMED_KEYS) break;
   }
   const about = subjectOf(step, journal.head().plan as PlanHead, labels);

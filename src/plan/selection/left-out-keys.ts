@@ -133,7 +133,8 @@ function otherLabels({ keys, over, inputs, playbook }: KeyChoice): string {
   const fact = `; ${count(matching.length)} ${matching.length === 1 ? 'key has another label' : 'keys have other labels'}`;
   // A command that can be copied must not name keys that the operator has not chosen for destruction.
   if (losesKeys(playbook)) return `${fact}; to select keys, use -i ${input}=TEXT with the beginning of their labels`;
-  const [text, many] = largest;
+  // An empty beginning selects all keys.
+  const [text, many] = largest[0] === '' ? (more[0] ?? largest) : largest;
   const wish = `-i ${quoted(`${input}=${text}`)}`;
   return more.length === 0 ? `${fact}; try ${wish}` : `${fact}; try ${wish} (${count(many)}), or -i ${input}= for all`;
 }

@@ -90,8 +90,10 @@ export function mayLeave(
   const refusals: Refusal[] = [];
   if (whyNot !== null) refusals.push(refusal('key-not-extractable', whyNot));
   if (route.carries === 'key' && !LEAVES_AS_KEY.includes(payload.type)) {
-    const only = 'only asymmetric and symmetric keys leave as key material; whole objects leave for another YubiHSM';
-    refusals.push(refusal('capability-missing', `the ${objectInWords(payload)} does not: ${only}`));
+    const only = 'a YubiHSM exports this type only as a whole object, for another YubiHSM';
+    refusals.push(
+      refusal('capability-missing', `the ${objectInWords(payload)} cannot be exported as key material: ${only}`),
+    );
   }
   const session = sessionLacks(hsm, 'export-wrapped');
   if (session !== null) refusals.push(refusal('key-not-permitted', session));

@@ -132,7 +132,7 @@ describe('wrap-key, export-wrapped and export-rsa-wrapped', () => {
     const mechanism = 'rsa-aes-kwp-sha256';
     expect(await findingsOf(device, 'wrap-key', { key, mechanism })).toEqual([
       'block: hmac-key 0x0100 lacks exportable-under-wrap: it is non-exportable',
-      'block: the hmac-key 0x0100 "mac" does not: only asymmetric and symmetric keys leave as key material; whole objects leave for another YubiHSM',
+      'block: the hmac-key 0x0100 "mac" cannot be exported as key material: a YubiHSM exports this type only as a whole object, for another YubiHSM',
       'block: the authentication key 0x0a01 of token lacks export-wrapped',
     ]);
     const aes = await make(device, { ...EXPORTABLE, id: '0101' });
