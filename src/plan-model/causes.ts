@@ -136,7 +136,3 @@ export const endingReason = (fate: string): string => `not deleted yet: ${fate}`
 export const isHeld = ({ cause }: { readonly cause?: LeftoverCause }): boolean => cause === 'held';
 
 export const isEnding = ({ cause }: { readonly cause?: LeftoverCause }): boolean => cause === 'ending';
-
-/** True for the leftover of a run that could not write its new manifest. Journals know it by the name of its step. */
-export const isUnwrittenManifest = ({ object }: { readonly object: string }): boolean =>
-  object.startsWith('file.write-manifest (step ');

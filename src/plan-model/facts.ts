@@ -94,3 +94,7 @@ export function onlyCompletesCopy(each: PlanHead['each'], called: readonly strin
   const later = each.slice(each.findLastIndex((line) => copying.includes(line)) + 1);
   return later.some(({ id }) => called.includes(id));
 }
+
+/** True for the leftover of a run that could not write its new manifest. Journals know it by the name of its step. */
+export const isUnwrittenManifest = ({ object }: { readonly object: string }): boolean =>
+  object.startsWith('file.write-manifest (step ');

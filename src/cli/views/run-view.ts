@@ -3,8 +3,8 @@
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
-import { isEnding, isHeld, isUnwrittenManifest, readReason } from '../../plan-model/causes.ts';
-import { factLines } from '../../plan-model/facts.ts';
+import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
+import { factLines, isUnwrittenManifest } from '../../plan-model/facts.ts';
 import { isEscrow, stageOf } from '../../plan-model/model.ts';
 import { rewritesRequests } from '../../plan-model/rewriting.ts';
 import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';

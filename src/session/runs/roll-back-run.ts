@@ -1,6 +1,6 @@
 /** Finds out what the rollback of a run would do, and does it for the keys that the operator has agreed to. */
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isUnwrittenManifest } from '../../plan-model/causes.ts';
+import { isUnwrittenManifest } from '../../plan-model/facts.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
 import { nounOf, type Work } from '../../plan-model/work.ts';
 import type { RollbackDocument } from '../../report/documents.ts';
