@@ -44,7 +44,8 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
   if (at > now)
     return refuse(`run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer`);
-  const since = `${entry?.isStatedUnused ? 'stated to be unused' : 'unused'} since ${dayOf(at)} (run ${run})`;
+  const start = retirement.startsLater ? `run ${run}; counted from a later run for this key` : `run ${run}`;
+  const since = `${entry?.isStatedUnused ? 'stated to be unused' : 'unused'} since ${dayOf(at)} (${start})`;
   const end = at + days * DAY_MS;
   return now < end
     ? refuse(`${since}, and may be destroyed after ${new Date(end).toISOString().slice(0, 16)}Z`, end)

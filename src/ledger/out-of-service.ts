@@ -7,6 +7,8 @@ import type { Dated, KeyEntry, SwitchOff } from './entry.ts';
 
 export interface OutOfService extends Dated {
   readonly how: 'switched-off' | 'stated';
+  /** True if the time is that of step 1 or of the copy, because one of them is newer than step 2. */
+  readonly startsLater: boolean;
   /** False if the run of step 2 can still be resumed or cancelled. */
   readonly isOver: boolean;
   /** True if the newest check has contradicted the statement. No waiting time runs then. */
@@ -27,6 +29,7 @@ export function outOfService(entry: KeyEntry | undefined): OutOfService | undefi
     how: isStated ? 'stated' : 'switched-off',
     by: step.by,
     at: Math.max(step.at, earliestStart(entry)),
+    startsLater: earliestStart(entry) > step.at,
     isOver: step.isOver,
     isDisputed: isStated && entry.objection?.finding === 'in-use',
   };

@@ -1,6 +1,6 @@
 /** Asks devices whether their keys have certain material now. Nothing here trusts a name. */
 import { randomBytes } from 'node:crypto';
-import type { BoundDevice, ChallengeKind } from '../device/adapter.ts';
+import { type BoundDevice, type ChallengeKind, isKind } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, fingerprintOf, sameFingerprint } from '../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator } from '../keys/key-record.ts';
@@ -77,6 +77,16 @@ export async function oldKeyHas(holder: BoundDevice, locator: Locator, material?
     const now = await holder.device.fingerprint(request);
     return now && sameFingerprint(now, material.fingerprint);
   }
+}
+
+/**
+ * On PKCS#11, an EC private key gets its fingerprint from the public object with its id. Only a use of the old key
+ * shows that they are a pair. A key that keyferry has switched off has given this proof before step 1.
+ */
+export async function hasForeignFingerprint(holder: BoundDevice, key: KeyRecord, salt: string): Promise<boolean> {
+  if (key.class !== 'private' || key.type === 'rsa' || !isKind(holder.settings, 'pkcs11')) return false;
+  if (key.restrictions?.['usage-limit'] !== undefined) return false;
+  return (await oldKeyHas(holder, key.locator, materialOf(key.locator, salt))) === false;
 }
 
 /** Returns null if the device says that it has no such key. */

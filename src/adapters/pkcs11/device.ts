@@ -71,7 +71,7 @@ import { keepsFailing } from './objects/template.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey, withAnyHash } from './operations/fingerprints.ts';
-import { isPair } from './operations/pair-proof.ts';
+import { hasForeignPublicKey } from './operations/pair-proof.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { dropRefusedAttributes } from './probes/optional-attributes.ts';
@@ -254,7 +254,7 @@ export class Pkcs11Device
       async () => {
         const handle = await locate(token, key);
         const facts = await token.recentFacts(handle, key.locator.class);
-        if (request.byUse === true && (await isPair(token, facts)) === false)
+        if (request.byUse === true && (await hasForeignPublicKey(token, facts)))
           throw token.fail('verification-failed', `the ${inWords(key.locator)} does not belong to its public key.`);
         const keyFingerprint = await fingerprintKey(token, facts, salt, methods);
         if (keyFingerprint === null && (await isUnfinished(token, facts, methods))) {

@@ -24,7 +24,7 @@ import { readReason, storedReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { itemName, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
-import { hasOtherMaterial, onCode, readIfThere, saltBytes } from '../../proof/material.ts';
+import { hasForeignFingerprint, hasOtherMaterial, onCode, readIfThere, saltBytes } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -349,6 +349,8 @@ async function compareMaterial(
     const now = await readIfThere(from, source).catch(onCode('key-ambiguous', null));
     if (now !== null && worksAgain(now, run.ledger)) run.working.push(now);
   }
+  if (from && verification?.result === 'same' && (await hasForeignFingerprint(from, planned, run.plan.salt)))
+    verification = null;
   const isSame = verification?.result === 'same';
   if (isSame && (recorded === null || entry?.isSwitchedOff !== true)) return { verification, error: null };
   const failure = (code: ErrorCode, message: string): Result => ({

@@ -12,8 +12,9 @@ import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { allCertificates, certificatesWithPublicKey } from './certificates.ts';
 import type { KeyFacts } from './key-facts.ts';
-import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
+import { nameOf, parseName } from './object-index.ts';
 import { findSpki, privateKeyOf, signersKey } from './public-half.ts';
+import { entriesWithId } from './shared-ids.ts';
 
 interface Owner extends PossibleOwner {
   readonly handle: Handle;
@@ -21,31 +22,6 @@ interface Owner extends PossibleOwner {
 
 interface OwnedCertificate extends Ownership<Owner> {
   readonly certificate: Certificate;
-}
-
-/** The private keys of a token by their id. It follows the additions to the index, so that a run never rebuilds it. */
-class PrivateKeys {
-  #mark: Parameters<ObjectIndex['since']>[0] = null;
-  #byId = new Map<string, (readonly [string, Handle])[]>();
-
-  /** The result may have keys that were deleted since. */
-  withId(index: ObjectIndex, id: string): readonly (readonly [string, Handle])[] {
-    const { entries, mark } = index.since(this.#mark);
-    if (mark.additions !== this.#mark?.additions) this.#byId = new Map();
-    this.#mark = mark;
-    for (const entry of entries) if (entry[0].startsWith('private/')) addTo(this.#byId, parseName(entry[0]).id, entry);
-    return this.#byId.get(id) ?? [];
-  }
-}
-
-const PRIVATE_KEYS = new WeakMap<ObjectIndex, PrivateKeys>();
-
-async function entriesWithId(token: Token, id: string): Promise<ReturnType<PrivateKeys['withId']>> {
-  if (id === '') return [];
-  await token.ensureIndexed();
-  const keys = PRIVATE_KEYS.get(token.index) ?? new PrivateKeys();
-  PRIVATE_KEYS.set(token.index, keys);
-  return keys.withId(token.index, id);
 }
 
 async function factsAt(token: Token, handle: Handle, keyClass: 'public' | 'private'): Promise<KeyFacts | undefined> {

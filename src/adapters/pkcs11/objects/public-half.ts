@@ -2,9 +2,10 @@
  * Finds the public key of an asymmetric object, as SubjectPublicKeyInfo. Some devices show only a part of it for a
  * private key. The rest then comes from the public object of the pair. For RSA, that object has the same modulus, which
  * proves that it belongs to the key. Most devices do not show the point of an EC private key. Then id and curve of the
- * public object have to match. If no object matches, or several different ones, the key signs twice, and its signatures
- * show the public key.
+ * public object have to match. If private keys share the id, the label has to match too. If no object matches, or
+ * several different ones, the key signs twice, and its signatures show the public key.
  */
+
 import { createPublicKey } from 'node:crypto';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../../keys/curve.ts';
@@ -23,6 +24,7 @@ import { certificatesWithId, spkiOfCertificate } from './certificates.ts';
 import type { KeyFacts, PublicNumbers } from './key-facts.ts';
 import { findByNumber, type KeyNumber } from './number-search.ts';
 import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
+import { sharesItsId } from './shared-ids.ts';
 
 type SpkiResult = { readonly spki: Uint8Array } | { readonly lacking: string };
 
@@ -93,13 +95,16 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   const isCrowded = id !== '' && (await hasManyPoints(token, id, curve));
   const points = id === '' || isCrowded ? [] : await pointsWithId(token, id, curve);
   const [only] = points;
-  if (only !== undefined && points.length === 1) return { spki: spkiFromPoint(curve, only) };
+  const isOwn = points.length === 1 && (only?.labels.includes(object.label) || !(await sharesItsId(token, object)));
+  if (only !== undefined && isOwn) return { spki: spkiFromPoint(curve, only.point) };
   const spki = await signersKey(token, object, curve);
   if (spki !== null) return { spki };
   const rest = 'the key shows no point, and it cannot sign to prove its public key';
   if (id === '') return { lacking: `the key has no id by which its public key could be found, ${rest}` };
   if (isCrowded) return { lacking: `different public keys on ${curve} have its id ${id}, ${rest}` };
   if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
+  if (points.length === 1)
+    return { lacking: `another private key has its id ${id}, no public key has its label, ${rest}` };
   return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
 }
 
@@ -133,20 +138,30 @@ export async function signersKey(token: Token, key: KeyFacts, curve: NamedCurve)
   }
 }
 
+interface StoredPoint {
+  readonly point: Uint8Array;
+  /** The labels of the objects that hold the point, in hex. */
+  readonly labels: readonly string[];
+}
+
 /**
  * Returns each point only once, because the same public key may be stored twice. If there is no public key, the
  * certificates of the key are read.
  */
-async function pointsWithId(token: Token, id: string, curve: NamedCurve): Promise<Uint8Array[]> {
-  const points = new Map<string, Uint8Array>();
+async function pointsWithId(token: Token, id: string, curve: NamedCurve): Promise<StoredPoint[]> {
+  const points = new Map<string, StoredPoint>();
+  const add = (point: Uint8Array, label: string): void => {
+    const name = hexOf(spkiFromPoint(curve, point));
+    points.set(name, { point, labels: [...(points.get(name)?.labels ?? []), label] });
+  };
   for (const half of await publicKeysWithId(token, id)) {
     const point = half.curve === curve ? half.numbers?.point : null;
-    if (point?.length) points.set(Buffer.from(spkiFromPoint(curve, point)).toString('hex'), point);
+    if (point?.length) add(point, half.label);
   }
-  for (const { der } of points.size === 0 ? await certificatesWithId(token, id) : []) {
+  for (const { der, label } of points.size === 0 ? await certificatesWithId(token, id) : []) {
     const spki = spkiOfCertificate(der);
     const ec = spki === null ? null : ecFromSpki(spki);
-    if (ec?.curve === curve) points.set(Buffer.from(ec.point).toString('hex'), ec.point);
+    if (ec?.curve === curve) add(ec.point, label);
   }
   return [...points.values()];
 }
@@ -292,7 +307,7 @@ export async function nssPublicValue(
   knownPoint?: Uint8Array,
 ): Promise<Attribute | null> {
   const [sameId] = id === '' || knownPoint !== undefined ? [] : await pointsWithId(token, id, curve);
-  const point = knownPoint ?? sameId ?? (await pointWith(token, fingerprint, curve));
+  const point = knownPoint ?? sameId?.point ?? (await pointWith(token, fingerprint, curve));
   const value = point === undefined ? null : barePoint(curve, point);
   return value === null ? null : { type: CKA.NSS_DB, value };
 }

@@ -4,6 +4,7 @@
  * key. For EC keys there is usually no other way, because most devices do not show the public point of an EC private
  * key.
  */
+
 import {
   constants,
   createCipheriv,
@@ -22,6 +23,7 @@ import { CKA, CKM, CKR } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../module/cryptoki.ts';
 import { answerOrRefusal, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
+import { nameOf } from '../objects/object-index.ts';
 import { findSpki } from '../objects/public-half.ts';
 import { hasFipsLimitsForPairs } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
@@ -54,6 +56,21 @@ export async function isPair(token: Token, key: KeyFacts, spki?: Uint8Array): Pr
   // A key that is meant to sign, and that its device does not let sign, must not pass as one that has no proof.
   if (refusal !== undefined) throw refusal;
   return null;
+}
+
+/**
+ * True if a use shows that the key does not belong to its public key. EC keys with one name and one public object look
+ * like copies of each other, so each of them is used. Throws CryptokiError.
+ */
+export async function hasForeignPublicKey(token: Token, key: KeyFacts): Promise<boolean> {
+  if ((await isPair(token, key)) === false) return true;
+  const mayHaveTwins = key.class === 'private' && key.curve !== undefined && key.id !== '';
+  if (!mayHaveTwins || token.index.publicKeys(key.id).length > 1) return false;
+  for (const handle of token.index.handles(nameOf(key)).filter((each) => each !== key.handle)) {
+    const twin = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'private'));
+    if (twin !== undefined && (await isPair(token, twin)) === false) return true;
+  }
+  return false;
 }
 
 /** False if the restrictions of the key or the mechanisms of the device explain why the key has not signed. */
