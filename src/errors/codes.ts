@@ -34,7 +34,7 @@ export const ERROR_CODES = {
   ...errors(1, 'run', {
     'run-stopped': [
       'The run has stopped, because too many keys have failed, or because a check of the whole run has failed.',
-      'Read the errors, fix the cause, then resume the run.',
+      'Read the errors, fix the cause, then resume the run. The keys that have failed need a retry afterwards.',
     ],
     'wrapping-key-widened': [
       'The device gave a wrapping key more rights than requested, so somebody could read the wrapped keys in plaintext.',

@@ -35,7 +35,7 @@ export async function callLibrary(entry: Entry, task: Task, context: CallContext
     }
     const session = await openSession({ devices, home, onNotice: log });
     if (task.call === 'retire') return await retire(session, file, task.step, context);
-    if (task.call === 'look') return await look(session, file, options);
+    if (task.call === 'look') return await look(session, file, context);
     if (task.call === 'migrate') {
       const [allowPlaintext, cutOver] = [task.consents.includes('plaintext'), task.consents.includes('cut-over')];
       return outcomeOf(await session.migrate(file, { ...options, allowPlaintext, cutOver }), log);
@@ -74,8 +74,9 @@ async function retire(session: Session, file: string, step: Step, { log, ...opti
   return attention('not-proven');
 }
 
-async function look(session: Session, file: string, options: CallOptions): Promise<Outcome> {
-  const { standing, waitingTimeEnds } = await session.retire(file, 2, { ...options, dryRun: true });
+async function look(session: Session, file: string, { log, ...options }: CallContext): Promise<Outcome> {
+  const { standing, waitingTimeEnds, waitingFor } = await session.retire(file, 2, { ...options, dryRun: true });
+  for (const { text } of waitingFor) log(text);
   if (standing === undefined) return attention('not-proven');
   if (standing.stillNeeded > 0) return { kind: 'waiting', waitingFor: ['migration'] };
   if (standing.inUse > 0) return { kind: 'step-due', step: 1 };
