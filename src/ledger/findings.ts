@@ -59,7 +59,7 @@ const TABLE = {
   'no-use': { ...FAULT, words: 'the copy on NEW has no use', isDecidable: true, task: 'decision' },
   'lost-public-key': {
     ...FAULT,
-    words: 'same key on NEW, but its public key is missing or lacks a use',
+    words: 'on NEW, but its public key is missing or lacks a use',
     isDecidable: true,
     advice: 'none',
     task: 'decision',

@@ -13,7 +13,7 @@ import { readNamedFile } from '../storage/read-file.ts';
 import { columnOf, csvTable, type TableRow } from '../storage/table.ts';
 import { decodeText, stripByteOrderMark } from '../storage/text.ts';
 import type { Decision } from './entry.ts';
-import { hasType, isWrittenType, type Typed } from './leave-types.ts';
+import { hasType, type Typed, typeIn } from './leave-types.ts';
 
 /** Enough for 100,000 objects with long reasons. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -142,6 +142,6 @@ function rowOf(
     const why = whyNoStatement(cell(name).text);
     if (why !== null) refuse(name, `the column ${name} is no decision: ${why}`);
   }
-  const type = isWrittenType(cell('type').text) ? cell('type').text : undefined;
+  const type = typeIn(cell('type').text);
   return { place: `${file}:${line}`, label, id, type, by: cell('by').text, reason: cell('reason').text };
 }

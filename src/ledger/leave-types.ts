@@ -33,7 +33,14 @@ const isAlgorithm = (text: string): boolean =>
   CURVE_BY_ALGORITHM.has(text) || ALGORITHMS.some((form) => form.test(text));
 const withoutLength = (text: string): string => WITH_LENGTH.exec(text)?.[1] ?? text;
 
-export function isWrittenType(text: string): boolean {
+/** Returns the type to which this cell limits its row. Words such as AES or Data may come from people's own columns. */
+export function typeIn(cell: string): string | undefined {
+  const lower = cell.toLowerCase();
+  if (lower === 'certificate' || lower === 'public-key' || WITH_LENGTH.test(lower)) return lower;
+  return isWrittenType(cell) ? cell : undefined;
+}
+
+function isWrittenType(text: string): boolean {
   return isObjectKind(text) || isAlgorithm(text) || KEY_TYPES.some((type) => type === withoutLength(text));
 }
 

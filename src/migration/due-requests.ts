@@ -12,6 +12,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { orError } from '../errors/or-error.ts';
 import { CertificateFolder } from '../gate/certificate-folder.ts';
 import { DeviceIndex } from '../gate/device-index.ts';
+import { fingerprintOf } from '../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, shownName } from '../keys/key-record.ts';
 import { pemFromSpki } from '../keys/public-key.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
@@ -20,6 +21,7 @@ import { outOfService } from '../ledger/out-of-service.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { recordedSuccessor } from '../plan/target/namesakes.ts';
 import type { Listing } from '../plan-model/key-list.ts';
+import { saltBytes } from '../proof/material.ts';
 import { deviceOpener, withOpenDevice } from '../session/devices/open-devices.ts';
 import { readNamedFile } from '../storage/read-file.ts';
 import { withRetry } from '../workflows/calls/retry.ts';
@@ -202,6 +204,11 @@ function leftToCheck(error: unknown): State {
   throw error;
 }
 
+function isOfOtherKey({ spki }: RequestInfo, successor: KeyEntry['successor']): boolean {
+  if (successor?.locator.fingerprint?.method !== 'public-key') return false;
+  return fingerprintOf('public-key', saltBytes(successor.by.salt), spki).value !== successor.locator.fingerprint.value;
+}
+
 const MAX_PUBLIC_KEY_BYTES = 16_384;
 
 class RequestFolder {
@@ -214,12 +221,16 @@ class RequestFolder {
   }
 
   /** Returns the CSR under the name that its run has recorded. The project may have moved since. */
-  requestOf({ requestFile }: KeyEntry): RequestInfo | null {
+  requestOf({ requestFile, successor }: KeyEntry): RequestInfo | null {
     if (requestFile === undefined) return null;
     const { path } = requestFile;
     // A single playbook may have written it into a folder of its own.
     const hasOwnFolder = basename(dirname(path)) !== basename(this.#path);
-    return requestIn(join(this.#path, basename(path))) ?? (hasOwnFolder ? requestIn(path) : null);
+    const ownIn = (file: string): RequestInfo | null => {
+      const request = requestIn(file);
+      return request === null || isOfOtherKey(request, successor) ? null : request;
+    };
+    return ownIn(join(this.#path, basename(path))) ?? (hasOwnFolder ? ownIn(path) : null);
   }
 
   /** Goes by content, because people rename files. */

@@ -95,6 +95,10 @@ test('an answered CSR is written again only on request, and a foreign file stays
   expect((await fixture.migrate(4)).check?.notes.join()).toContain('-i rewrite_csr=true');
   expect(openssl.inspect(path('web-tool.csr'))).toContain('first');
 
+  fixture.write('requests/web.csr', readFileSync(path('web-tool.csr'), 'utf8'));
+  expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain('is not a CSR of this key');
+  expect(readFileSync(path('web.csr'))).toEqual(readFileSync(path('web-tool.csr')));
+
   fixture.write('requests/web.csr', 'my notes');
   const { stdout } = await fixture.keyferry('migrate', '--yes', '-i', 'rewrite_csr=true');
   expect(openssl.inspect(path('web-tool.csr'))).toContain('second');

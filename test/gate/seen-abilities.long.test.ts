@@ -9,7 +9,7 @@ import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { inHsm, switchOffInHsm, switchOnInHsm } from '../sequences/device-keys.ts';
 import { editFile, OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
-import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { asAdministrator } from '../support/yubihsm/working-keys.ts';
@@ -68,6 +68,7 @@ const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none,
 test.each([
   ['a check', ['check']],
   ['a list of keys', ['keys', 'source']],
+  ['a survey', ['survey', 'source']],
   ['verify', ['verify']],
   ['a plan', ['plan', ...STEP_3]],
   ['retire', ['retire', '--step', '3', '--yes']],
@@ -83,7 +84,7 @@ test.each([
     }
     switchOnInHsm(stateOf(fixture, 'source'), OLD_KEY, 'encrypt');
     const { stdout, stderr } = await fixture.keyferry(...command);
-    if (['check', 'keys', 'verify'].includes(command[0] ?? ''))
+    if (['check', 'keys', 'survey', 'verify'].includes(command[0] ?? ''))
       expect(stdout + stderr).toContain('the waiting time no longer counts');
     switchOffInHsm(stateOf(fixture, 'source'), OLD_KEY, 'encrypt');
   });
@@ -131,4 +132,46 @@ test.each([
   expect(await screenOf(fixture, 'check')).toMatch(says);
   expect((await fixture.retire(4, 1)).runs).toEqual([]);
   await fixture.migrate(how === 'is deleted' ? 0 : 4);
+});
+
+async function withPair(isExportable: boolean): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture();
+  await fixture.labels('source');
+  await putPair(fixture, 'web', newPair(), isExportable);
+  fixture.describe(
+    isExportable ? 'inputs: { wrapping_bits: 2048 }' : `${trusting('web')}\ninputs: { without_csr: true }`,
+  );
+  return fixture;
+}
+
+const deleteHalf = (state: string, CLASS: number, LABEL: string) =>
+  inHsm(state, async ({ module, session }) => {
+    const [handle = 0n] = await module.findObjects(session, template({ CLASS, LABEL }));
+    await module.C_DestroyObject(session, handle);
+  });
+
+test('a successor needs its public key too', async () => {
+  const fixture = await withPair(false);
+  await fixture.migrate(0);
+  await deleteHalf(stateOf(fixture, 'target'), CKO.PUBLIC_KEY, 'web');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*the public key of its successor is missing/);
+  await fixture.migrate(0, '-i', 'allow_lost=verify');
+});
+
+test('the public key of a retired pair moves again after the rollback that the check names', async () => {
+  const fixture = await withPair(true);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await deleteHalf(stateOf(fixture, 'target'), CKO.PUBLIC_KEY, 'web');
+  const runs = new Set((await screenOf(fixture, 'check')).match(/(?<=keyferry rollback )[\w-]+/g));
+  for (const run of runs) await fixture.json(0, 'rollback', run, '--yes');
+  await fixture.migrate(0);
+});
+
+test("a partner's public key with the id of a pair counts by itself", async () => {
+  const fixture = await withPair(true);
+  await fixture.migrate(0);
+  await putPair(fixture, 'partner', newPair(), true, 'web');
+  await deleteHalf(stateOf(fixture, 'source'), CKO.PRIVATE_KEY, 'partner');
+  expect(await fixture.json(5, 'check')).toMatchObject({ items: [{ kind: 'public-key', finding: 'only-here' }] });
 });

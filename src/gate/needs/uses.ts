@@ -9,12 +9,20 @@ import { impossibleUses } from '../../keys/idle-uses.ts';
 import { ENCRYPTING, type KeyRecord, type Usage, usesIn } from '../../keys/key-record.ts';
 import { FINDINGS } from '../../ledger/findings.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
-import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
+import { rollbacksOf, switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { lossOfPublicKey } from '../public-keys.ts';
 import { copyInEscrow } from '../service-imports.ts';
-import { type FoundCopy, type FoundReceipt, hasCopy, placeOf, recordOfCopy } from '../substitute.ts';
+import {
+  type FoundCopy,
+  type FoundReceipt,
+  type FoundSuccessor,
+  hasCopy,
+  isFoundKey,
+  placeOf,
+  recordOfCopy,
+} from '../substitute.ts';
 import { lacking } from '../weakness.ts';
 
 export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
@@ -29,7 +37,7 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
   if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason);
   const doubt = hasCopy(substitute) ? await forgottenUses(key, substitute) : undefined;
   if (doubt?.state === 'open') return doubt;
-  const answer = (substitute.kind === 'copy' ? await usesOfPublicKey(key, substitute) : undefined) ?? doubt;
+  const answer = (isFoundKey(substitute) ? await usesOfPublicKey(key, substitute) : undefined) ?? doubt;
   if (answer !== undefined) return answer;
   if (substitute.waived !== undefined && substitute.waived.length > 0) return met(stays.consent(substitute.waived));
   if (substitute.kind === 'receipt')
@@ -46,7 +54,7 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
 }
 
 /** Returns undefined if nothing is lost. */
-async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy): Promise<Answer | undefined> {
+async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy | FoundSuccessor): Promise<Answer | undefined> {
   const { old, search, stays } = key;
   const loss = await lossOfPublicKey(key);
   if (loss === undefined) return undefined;
@@ -54,9 +62,14 @@ async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy): Promise<Answer 
   if (lost.length === 0) return met(stays.consent([...(copy.waived ?? []), ...loss.uses]));
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
 
+  const first = loss.runs?.length ? `first switch the old one on again with ${rollbacksOf(loss.runs)}, then ` : '';
+  const [subject, wayToAdd] =
+    copy.kind === 'copy'
+      ? ['its public key', `${first}move the key again, which adds the public key`]
+      : ['the public key of its successor', 'import it from its .pub.pem file or CSR with the tool of the device'];
   const problem = loss.isMissing
-    ? `its public key is missing ${placeOf(copy)}; move the key again, which adds the public key`
-    : `its public key ${placeOf(copy)} ${lacking(lost)}; switch that on with the tool of the device`;
+    ? `${subject} is missing ${placeOf(copy)}; ${wayToAdd}`
+    : `${subject} ${placeOf(copy)} ${lacking(lost)}; switch that on with the tool of the device`;
   return open('lost-public-key', `${problem}, or add ${lost.join(',')} to the input allow_lost`);
 }
 

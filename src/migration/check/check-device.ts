@@ -123,7 +123,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const total = keys.length;
   for await (const object of inOrder(drained(keys), keysAtOnce([old, ...others]), judge))
     onProgress(objects.push(object), total);
-  lone.push(...straysOfReplaced(all, objects));
+  lone.push(...straysWithoutCopy(all, objects));
   const elsewhere = new Map<string, BoundDevice>();
   // A folder takes the place of no device, for these objects as for keys.
   const holders = others.filter(({ device }) => !carriesKeys(device));
@@ -145,7 +145,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     const [file, lack] = [fileOf?.(object), confirmed?.get(object.digest)];
     if (file !== undefined) return { finding: 'same', reason: `the same content is in ${file}` };
     if (lack === null) return { finding: 'same', reason: 'a receipt shows the same content at the other site' };
-    return { finding: 'only-here', reason: lack ?? 'no other device has the same content' };
+    const wayOn = object.owners.length > 0 ? '; no key takes it along, so copy it with the tools of the devices' : '';
+    return { finding: 'only-here', reason: lack ?? `no other device has the same content${wayOn}` };
   };
   const judgeObject = (object: OtherObject) =>
     check.judgeObject(object, elsewhere.get(contentOf(object)), outsideOfDevices(object));
@@ -203,15 +204,16 @@ function* drained<Value>(values: Value[]): Iterable<Value> {
 export const standsAlone = (object: OtherObject, ledger: Ledger, isOfDestroyed: IsOfPair): boolean =>
   object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && isOfDestroyed(object));
 
-/** A certificate that only has the id of a key moves with a copy of that key. No successor takes it along. */
-function straysOfReplaced(all: readonly OtherObject[], checked: readonly CheckedObject[]): readonly OtherObject[] {
+/** A certificate that only has the id of a key stands alone if that key is replaced or left behind. */
+function straysWithoutCopy(all: readonly OtherObject[], checked: readonly CheckedObject[]): readonly OtherObject[] {
   const strays = all.filter(({ bonds }) => bonds?.every(({ kind }) => kind === 'stray'));
-  const replaced = new Set<string>();
+  const staying = new Set<string>();
   for (const object of strays.length === 0 ? [] : checked) {
-    const { finding, copy } = object.result;
-    if ('key' in object && FINDINGS[finding].hasSuccessor && !copy) replaced.add(fullName(object.key.locator));
+    const { finding, copy, decision } = object.result;
+    const stays = decision !== undefined || (FINDINGS[finding].hasSuccessor && !copy);
+    if ('key' in object && stays) staying.add(fullName(object.key.locator));
   }
-  return strays.filter(({ bonds }) => bonds?.every((bond) => replaced.has(fullName(bond))));
+  return strays.filter(({ bonds }) => bonds?.every((bond) => staying.has(fullName(bond))));
 }
 
 const WITH_SAMPLE = { keepsSample: true };

@@ -1,4 +1,4 @@
-/** Asks a device and its destinations how each key can get there, or what must replace it. Changes nothing. */
+/** Asks a device and its destinations how each key can get there, or what must replace it. Changes no device. */
 
 import { randomBytes } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
@@ -22,6 +22,7 @@ import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } fro
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
+import { recordWorking, workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
 import { type MakePlanOptions, makePlan } from '../../plan/make-plan.ts';
 import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/retirement/replaced-signers.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
@@ -98,8 +99,15 @@ export async function surveyDevice(
     for (const target of targets)
       routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
     const keys: KeyRecord[] = [];
+    const at = Date.now();
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
+    // A migration brings its ledger, and its check records these keys.
+    const working = knownLedger === undefined ? keys.filter((key) => worksAgain(key, ledger)) : [];
+    if (working.length > 0) {
+      await recordWorking(options.home, { device: { ...source.description, name }, keys: working, at });
+      await caller.notice(workingAgainNote(name, working));
+    }
     for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, routes, ledger);
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];

@@ -113,6 +113,14 @@ test("a partner's certificate with the id of a replaced key keeps the old device
   await fixture.json(0, 'check');
 });
 
+test("a key that is left behind does not decide about a partner's certificate with its id", async () => {
+  const { fixture } = await withCertifiedKey('pkcs11', true);
+  await putCertificate(fixture, 'source', 'partner', new Authority('Partner').root(), 'web');
+  fixture.write('leave.csv', 'label,by,reason\nweb,Anna Berg,nobody uses it\n');
+  fixture.describe('leave: leave.csv');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
+});
+
 test('a row under leave is no new decision after it has lost its type', async () => {
   const fixture = new MigrationFixture();
   const leave = (type: string) =>

@@ -21,6 +21,8 @@ test.each([
   ['aes', ['aes-128', 'aes-256']],
   ['ed25519', ['ed25519']],
   ['certificate', ['certificate']],
+  ['Certificate', ['certificate']],
+  ['AES-256', ['aes-256']],
   ['other', ['other', 'certificate']],
   ['rsa-2048', []],
   ['', ALL],

@@ -13,7 +13,7 @@ import { certificateRole } from '../../../formats/certificates/certificate-role.
 import { nameIn } from '../../../formats/certificates/certificates.ts';
 import { labelHex, labelText } from '../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../keys/public-key.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { addTo, groupBy } from '../../../lists-by-key.ts';
 import { hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';
@@ -24,6 +24,7 @@ import { CLASS_WORDS, FailedSearch, listObjectsOf, type SearchedClass } from './
 import { ownersUnder } from './key-certificates.ts';
 import { trustObjects } from './nss-trust.ts';
 import { type ObjectName, parseName } from './object-index.ts';
+import { withOtherMaterial } from './other-material.ts';
 import { findSpki, privateKeyOf } from './public-half.ts';
 
 /** Says what to do if the device cannot list a class. */
@@ -95,11 +96,11 @@ export async function otherObjects(
   onFailure: OnFailure = rethrow,
 ): Promise<readonly OtherObject[]> {
   await token.ensureIndexed();
-  const pairIds = new Set<string>();
+  const privateKeys = new Map<string, Handle[]>();
   const publicKeys: (ObjectName & { readonly handle: Handle })[] = [];
   for (const [name, handle] of token.index.entries()) {
     const object = parseName(name);
-    if (object.class === 'private' && object.id !== '') pairIds.add(object.id);
+    if (object.class === 'private' && object.id !== '') addTo(privateKeys, object.id, handle);
     if (object.class === 'public') publicKeys.push({ ...object, handle });
   }
   const [stored, data] = await Promise.all([
@@ -107,7 +108,10 @@ export async function otherObjects(
     listOr(onFailure, dataObjects(token, salt)),
   ]);
   const found = [...stored];
-  for (const { handle, id, label } of publicKeys.filter((key) => !pairIds.has(key.id))) {
+  const unpaired = await inParallel([...groupBy(publicKeys, ({ id }) => id)], token.parallel, ([id, keys]) =>
+    withOtherMaterial(token, keys, privateKeys.get(id) ?? []),
+  );
+  for (const { handle, id, label } of unpaired.flat()) {
     const half = await findSpki(token, await token.recentFacts(handle, 'public'));
     if ('spki' in half && (await privateKeyOf(token, half.spki)) !== null) continue;
     const digest = 'spki' in half ? spkiSha256(half.spki) : null;
