@@ -307,9 +307,13 @@ export class Ledger {
         publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
     const ids = new Set(pairs.map(({ id }) => id));
     const labels = new Set(pairs.flatMap(({ id, label }) => (id === '' && label !== '' ? label : [])));
-    for (const { serial: place, object } of this.objects.values())
-      if (place === serial && object.id === '' && isPublicObject(object)) labels.delete(object.label);
-    return isAmong(ids, labels, publicKeys);
+    const needed = new Set<string>();
+    for (const { serial: place, object, objection } of this.objects.values()) {
+      if (place !== serial || !isPublicObject(object)) continue;
+      if (object.id === '') labels.delete(object.label);
+      else if (objection !== undefined) needed.add(`${object.id}/${object.label}`);
+    }
+    return except(needed, isAmong(ids, labels, publicKeys));
   }
 
   /**
@@ -481,4 +485,9 @@ function isAmong(
     );
   return ({ id, label, certifiedKeys = [] }) =>
     (id === '' ? labels.has(label) : ids.has(id)) || certifiedKeys.some(isKnown);
+}
+
+/** An object that a check has missed on the new device is still needed when a key with its id is destroyed. */
+function except(needed: ReadonlySet<string>, isOfPair: IsOfPair): IsOfPair {
+  return (object) => !needed.has(`${object.id}/${object.label}`) && isOfPair(object);
 }

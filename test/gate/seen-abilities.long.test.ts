@@ -174,4 +174,12 @@ test("a partner's public key with the id of a pair counts by itself", async () =
   await putPair(fixture, 'partner', newPair(), true, 'web');
   await deleteHalf(stateOf(fixture, 'source'), CKO.PRIVATE_KEY, 'partner');
   expect(await fixture.json(5, 'check')).toMatchObject({ items: [{ kind: 'public-key', finding: 'only-here' }] });
+
+  fixture.describe(STATED);
+  for (const step of [1, 2]) await fixture.keyferry('retire', '--step', `${step}`, '--yes');
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.keyferry('retire', '--step', '3', '--yes');
+  expect(await fixture.labels('source', 'key.class == "private"')).toEqual([]);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
 });

@@ -310,7 +310,7 @@ async function isUnchanged(run: JudgedRun, context: SequenceContext, call: Recor
     await requireDevices(run);
     return false;
   }
-  const where = step.target === 'file' ? '' : ` on ${step.target}`;
+  const where = step.target === FILES ? '' : ` on ${step.target}`;
   const changed = (how: string) => new KeyferryError('key-stale', `it has changed${where} since: ${how}`);
   if (answer.state === 'ambiguous') throw changed(answer.reason);
   if (answer.state === 'unfinished') throw changed('it can no longer be used');

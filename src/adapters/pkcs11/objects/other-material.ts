@@ -21,8 +21,12 @@ export async function withOtherMaterial(
   const materials = new Set<string>();
   for (const handle of privateKeys) materials.add(await materialOf(token, await factsOf(token, handle, 'private')));
   const others: PublicObject[] = [];
-  for (const key of publicKeys)
+  for (const key of publicKeys) {
+    // Retired EC keys with one id can no longer sign to show their points. Their names, or their number, decide then.
+    const hasNamesake = token.index.handles(nameOf({ ...key, class: 'private' })).length > 0;
+    if (materials.has(key.type) && (hasNamesake || publicKeys.length <= privateKeys.length)) continue;
     if (!materials.has(await materialOf(token, await factsOf(token, key.handle, 'public')))) others.push(key);
+  }
   return others;
 }
 
