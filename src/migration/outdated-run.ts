@@ -1,4 +1,8 @@
-/** Recognises an unfinished conversion whose plan no longer fits its files, as after a new export or checkout. */
+/** Recognises an unfinished conversion whose plan no longer fits its files or their rows. */
+import type { FileRow } from '../device/built-in/files-adapter.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { operatorError } from '../errors/or-error.ts';
+import { loadFileJob } from '../session/project/file-job.ts';
 import { withRecord } from '../session/project/read-run.ts';
 import { statIfThere } from '../storage/read-file.ts';
 
@@ -12,6 +16,25 @@ export function hasTouchedFiles(home: string, run: string): Promise<boolean> {
       const stats = await statIfThere(source.path);
       if (stats !== null && Number(stats.mtimeMs) !== Date.parse(source.row.modified)) return true;
     }
+    return false;
+  });
+}
+
+const cellsOf = ({ values }: FileRow): string => JSON.stringify(Object.entries(values).sort());
+
+/** True if people have corrected or removed the row of a file that the run would still convert by its old row. */
+export async function hasCorrectedRows(home: string, run: string, manifest: string | undefined): Promise<boolean> {
+  if (manifest === undefined) return false;
+  const listed = await (await loadFileJob()).files.newOwner('each-time').filesIn(manifest).catch(operatorError);
+  // The next plan reports the mistakes of the manifest.
+  if (listed instanceof KeyferryError) return false;
+
+  const rows = new Set(listed.flatMap(({ row }) => (row === undefined ? [] : cellsOf(row))));
+  return await withRecord(home, run, async (record) => {
+    for await (const {
+      item: { action, source },
+    } of record.items(['pending']))
+      if (action === 'move' && source.kind === 'file' && source.row && !rows.has(cellsOf(source.row))) return true;
     return false;
   });
 }

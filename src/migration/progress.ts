@@ -28,7 +28,7 @@ import { keyListOf } from '../session/runs/ready-run.ts';
 import type { Follow } from '../session/runs/start-run.ts';
 import { isOver } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
-import { hasTouchedFiles } from './outdated-run.ts';
+import { hasCorrectedRows, hasTouchedFiles } from './outdated-run.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { givenInputs, type MigrationOptions, type Work } from './stage.ts';
 
@@ -177,10 +177,13 @@ export async function resumeOwnRuns(
       await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
       continue;
     }
-    const isOutdated = isConverting(stage) && (await hasTouchedFiles(options.home, run));
+    const manifest = stage === 'deks' ? migration.deks : migration.data;
+    const isOutdated =
+      isConverting(stage) &&
+      ((await hasTouchedFiles(options.home, run)) || (await hasCorrectedRows(options.home, run, manifest)));
     if (isOutdated)
       await caller.notice(
-        `Files of run ${run} (${record.plan.playbook}) have been written since its plan. The run is cancelled and keeps its results, and the other files are planned again.`,
+        `Files of run ${run} (${record.plan.playbook}) have been written since its plan, or their rows have changed. The run is cancelled and keeps its results, and the other files are planned again.`,
       );
     else await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
     const how = { run, mode: isOutdated ? 'cancel' : 'resume', concurrency: options.concurrency ?? null } as const;

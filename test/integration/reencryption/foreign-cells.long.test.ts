@@ -109,3 +109,12 @@ test('a result does not count for a row that asks for another new key', async ()
   setRow(fixture, MANIFEST, `${ivIn(fixture, MANIFEST)},,tenant`);
   expect(await migrate(fixture)).toMatch(/^exit 3: .*made with another new-key/);
 });
+
+test('a conversion that wrong rows have stopped goes on with the corrected rows', async () => {
+  const fixture = await withListedFiles();
+  const rows = String(readFile(fixture, MANIFEST)) + encryptFile(fixture, 'c.bin') + encryptFile(fixture, 'd.bin');
+  fixture.write(MANIFEST, rows.replaceAll('aes-cbc', 'aes-gcm'));
+  expect(await migrate(fixture)).toMatch(/^exit 1: .*Paused/);
+  fixture.write(MANIFEST, rows);
+  expect(await migrate(fixture)).toMatch(/^exit 0: .*4 re-encrypted.*can go/);
+});
