@@ -6,7 +6,7 @@
 
 import { hash } from 'node:crypto';
 import { isAbsolute } from 'node:path';
-import type { Cells, CutOver, FileHistory } from '../device/built-in/file-states.ts';
+import type { Cells, CutOver, FileHistory, PlacedResult } from '../device/built-in/file-states.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
@@ -90,7 +90,7 @@ export class ListedFiles {
   /** The files whose newest cut-over could not write the new manifest. */
   readonly #withoutNewRow = new Set<string>();
   #byResultKey: ReadonlyMap<string, readonly ListedFile[]> | undefined;
-  #byDigest: Map<string, CutOver> | undefined;
+  #byDigest: Map<string, PlacedResult> | undefined;
   #listedPaths: ReadonlySet<string> | undefined;
   /** Maps the paths in journals to those of today, if their project was moved or copied. */
   readonly #moves = new Map<string, string>();
@@ -190,11 +190,11 @@ export class ListedFiles {
     };
   }
 
-  #resultsInPlace(): ReadonlyMap<string, CutOver> {
+  #resultsInPlace(): ReadonlyMap<string, PlacedResult> {
     if (this.#byDigest !== undefined) return this.#byDigest;
     this.#byDigest = new Map();
-    for (const result of this.#cutOvers.values())
-      if (result?.digest !== undefined) this.#byDigest.set(result.digest, result);
+    for (const [path, result] of this.#cutOvers)
+      if (result?.digest !== undefined) this.#byDigest.set(result.digest, { path, iv: result.iv });
     return this.#byDigest;
   }
 

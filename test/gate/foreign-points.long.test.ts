@@ -45,6 +45,7 @@ test.each([
 ])('a key with the same label and id keeps the old device, %s the first one', async (_where, replacesFirst) => {
   const fixture = await moved();
   await addWithoutPublicKey(fixture, 'one', replacesFirst);
+  await putPair(fixture, 'other curve', newPair('P-384'), true, 'id');
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*belongs to another private key/);
   expect((await fixture.retire(4, 1)).runs).toEqual([]);
   await fixture.json(5, 'verify');

@@ -48,13 +48,17 @@ export interface CutOver {
   readonly originalAt?: number | undefined;
 }
 
+export interface PlacedResult extends Pick<CutOver, 'iv'> {
+  readonly path: string;
+}
+
 /** Shows a cut-over whose record is gone. */
 export interface FileHistory {
   readonly isDataKey: boolean;
   /** Returns the cut-over from the key with this name. */
   cutOverFrom(path: string, key: string): CutOver | undefined;
-  /** Maps the SHA-256 of each result that a cut-over has put in place to that cut-over. */
-  resultsInPlace(): ReadonlyMap<string, CutOver>;
+  /** Maps the SHA-256 of each result that a cut-over has put in place to its path and IV. */
+  resultsInPlace(): ReadonlyMap<string, PlacedResult>;
   /** True if a run has read these cells for the file, and has left it unconverted. */
   wasListedAs(path: string, cells: Cells): boolean;
   keysNamed(side: 'old' | 'new', name: string): Promise<readonly Locator[]>;

@@ -56,7 +56,9 @@ const isText = (bytes: Uint8Array): boolean =>
 /** False if the first block could be the noise that CBC makes of it under a wrong, random IV. */
 export function beginsOrderly(content: Uint8Array): boolean {
   const start = content.subarray(0, 16);
-  return isText(start) || new Set(start).size <= start.length / 2;
+  // Formats such as PDF begin with a name, and continue with binary data.
+  const hasName = start.subarray(0, 8).every((byte) => byte >= 0x20 && byte < 0x7f);
+  return hasName || isText(start) || new Set(start).size <= start.length / 2;
 }
 
 /**

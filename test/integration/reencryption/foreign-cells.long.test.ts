@@ -1,6 +1,6 @@
 /** People and applications edit both manifests. No later cut-over loses their cells, or converts by a wrong one. */
 
-import { createCipheriv, hash } from 'node:crypto';
+import { createCipheriv, hash, randomBytes } from 'node:crypto';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -10,10 +10,11 @@ import {
   MANIFEST,
   OLD_KEY,
   readFile,
+  STATED,
   screenOf,
   withListedFiles,
 } from '../../support/files/listed-data.ts';
-import { type MigrationFixture, preparedOnce } from '../../support/migration/migration-fixture.ts';
+import { MigrationFixture, preparedOnce } from '../../support/migration/migration-fixture.ts';
 import { materialsOn } from '../../support/playbooks/playbook-fixture.ts';
 
 const NEW = `${MANIFEST}.new`;
@@ -117,4 +118,16 @@ test('a conversion that wrong rows have stopped goes on with the corrected rows'
   expect(await migrate(fixture)).toMatch(/^exit 1: .*Paused/);
   fixture.write(MANIFEST, rows);
   expect(await migrate(fixture)).toMatch(/^exit 0: .*4 re-encrypted.*can go/);
+});
+
+test('a renamed data key is not rewrapped again, although its row still fits', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 1, { isExportable: false });
+  fixture.write('a', randomBytes(32));
+  fixture.write('deks.csv', `path,key,algorithm,iv\na,${OLD_KEY},aes-cbc-nopad,${OWN_IV}\n`);
+  fixture.describe(`deks: deks.csv\n${STATED}`);
+  expect(await migrate(fixture)).toMatch(/^exit 0: /);
+  renameSync(join(fixture.dir, 'a'), join(fixture.dir, 'z'));
+  for (const list of ['deks.csv', 'deks.csv.new']) editFile(fixture, list, /^a,/m, 'z,');
+  expect(await migrate(fixture)).toMatch(/^exit 3: .*a cut-over has already converted it/);
 });

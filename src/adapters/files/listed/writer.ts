@@ -137,7 +137,9 @@ async function isResultOfOtherPath(path: string, row: Cells, history: FileHistor
   const results = history.resultsInPlace();
   if (results.size === 0 || (await failsIfWrong(path, row))) return false;
   const result = results.get((await new FoundFile(path).digest()) ?? '');
-  return result !== undefined && result.iv !== ivIn(row);
+  if (result === undefined) return false;
+  // A data key keeps its IV. The next migration rightly lists its result, but not for the same old key.
+  return result.iv !== ivIn(row) || history.cutOverFrom(result.path, row.key ?? '') !== undefined;
 }
 
 /** True if a person has renamed `NAME.original` back. All later versions were created after that file. */

@@ -15,7 +15,7 @@ import { rsaFromSpki, spkiFromRsa } from '../../../keys/public-key.ts';
 import { recoverPublicKey } from '../../../keys/public-key-recovery.ts';
 import { boolOf, bytesOf, hexOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
-import { CKA } from '../module/constants.ts';
+import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { signRandomData } from '../operations/signature.ts';
 import { ownEd25519 } from '../probes/curve-probe.ts';
@@ -99,20 +99,26 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   if (only !== undefined && isOwn) return { spki: spkiFromPoint(curve, only.point) };
   const spki = await signersKey(token, object, curve);
   if (spki !== null) return { spki };
+  if (only !== undefined && points.length === 1 && canTestPoint(token, object))
+    return { spki: spkiFromPoint(curve, only.point) };
   const rest = 'the key shows no point, and it cannot sign to prove its public key';
   if (id === '') return { lacking: `the key has no id by which its public key could be found, ${rest}` };
   if (isCrowded) return { lacking: `different public keys on ${curve} have its id ${id}, ${rest}` };
   if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
   if (points.length === 1)
-    return { lacking: `another private key has its id ${id}, no public key has its label, ${rest}` };
+    return { lacking: `another private key has its id ${id}, ${rest}; give its public key its label` };
   return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
 }
+
+/** EdDSA and ECDH cannot show a point, but they refute a wrong one when the gate uses the key (pair-proof.ts). */
+const canTestPoint = ({ mechanisms }: Token, { type, attributes }: KeyFacts): boolean =>
+  type === 'ec' ? attributes.derive === true && mechanisms.has(CKM.ECDH1_DERIVE) : attributes.sign === true;
 
 /** Up to this many public keys with one id are all read for each private key with that id. */
 const MAX_SHARING = 8;
 
 /** Some programs give all pairs one id. Two different points prove that this id says nothing, so the search ends. */
-async function hasManyPoints(token: Token, id: string, curve: NamedCurve): Promise<boolean> {
+export async function hasManyPoints(token: Token, id: string, curve: NamedCurve): Promise<boolean> {
   const handles = token.index.publicKeys(id);
   const points = new Set<string>();
   for (const handle of handles.length > MAX_SHARING ? handles : []) {

@@ -24,7 +24,7 @@ import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../m
 import { answerOrRefusal, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { nameOf } from '../objects/object-index.ts';
-import { findSpki } from '../objects/public-half.ts';
+import { findSpki, hasManyPoints } from '../objects/public-half.ts';
 import { hasFipsLimitsForPairs } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
@@ -64,8 +64,8 @@ export async function isPair(token: Token, key: KeyFacts, spki?: Uint8Array): Pr
  */
 export async function hasForeignPublicKey(token: Token, key: KeyFacts): Promise<boolean> {
   if ((await isPair(token, key)) === false) return true;
-  const mayHaveTwins = key.class === 'private' && key.curve !== undefined && key.id !== '';
-  if (!mayHaveTwins || token.index.publicKeys(key.id).length > 1) return false;
+  if (key.class !== 'private' || key.curve === undefined || key.id === '') return false;
+  if (await hasManyPoints(token, key.id, key.curve)) return false;
   for (const handle of token.index.handles(nameOf(key)).filter((each) => each !== key.handle)) {
     const twin = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'private'));
     if (twin !== undefined && (await isPair(token, twin)) === false) return true;
