@@ -34,7 +34,7 @@ import { asksForAnother, lateCorrections } from './late-corrections.ts';
 import { leftKeysNotice } from './left-keys.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { chosenKeys, type OpenMigration } from './progress.ts';
+import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
 import { followedBy } from './result.ts';
 import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
@@ -201,6 +201,22 @@ function playbookForAnother(work: OpenMigration, { record }: SurveyedKey, ledger
   return stage && STAGES[stage].playbook;
 }
 
+/**
+ * The survey does not know the new names of the list, so it takes a renamed copy as it is. The last check knows whether
+ * that copy lacks a certificate or its public key.
+ */
+function playbookToComplete(
+  work: OpenMigration,
+  { record }: SurveyedKey,
+  listed: FoundStages['listed'],
+  ledger: Ledger,
+): string | undefined {
+  if (record.class !== 'private' || !record.exportable) return undefined;
+  if (listingOf(record.locator, listed).newName === undefined) return undefined;
+  const finding = ledger.find(record)?.objection?.finding;
+  return finding === 'lost-certificate' || finding === 'lost-public-key' ? work.mover : undefined;
+}
+
 /** True for a private key that has its successor, so that no other stage takes it. */
 function hasNewPair(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
   const { record } = key;
@@ -232,7 +248,11 @@ async function keyStages(
 ): Promise<readonly Stage[]> {
   const { migration } = work;
   const groups = groupBy(keys, (key) =>
-    along.has(key.record) ? undefined : (playbookForAnother(work, key, ledger) ?? playbookFor(work, key)),
+    along.has(key.record)
+      ? undefined
+      : (playbookForAnother(work, key, ledger) ??
+        playbookFor(work, key) ??
+        playbookToComplete(work, key, listed, ledger)),
   );
   const stages: Stage[] = [];
   if (migration.escrow !== undefined) {

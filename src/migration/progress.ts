@@ -130,11 +130,12 @@ async function addWrittenFiles(home: string, run: string, written: WrittenFiles)
 /** All keys without a row share this object. */
 export const UNLISTED: Listing = {};
 
+export const listingOf = (key: Locator, listed: ReadonlyMap<string, Listing> | null): Listing =>
+  listed?.get(locatorName(key)) ?? listed?.get(listedName(key)) ?? UNLISTED;
+
 /** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
 export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
-  const listingOf = (key: Locator): Listing =>
-    listed?.get(locatorName(key)) ?? listed?.get(listedName(key)) ?? UNLISTED;
-  return { found: new Map(keys.map((key) => [keptName(key), listingOf(key)])) };
+  return { found: new Map(keys.map((key) => [keptName(key), listingOf(key, listed)])) };
 }
 
 /**

@@ -8,7 +8,7 @@ import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { inHsm, switchOffInHsm, switchOnInHsm } from '../sequences/device-keys.ts';
 import { editFile, OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
-import { newPair, putPair } from '../support/migration/certified-keys.ts';
+import { Authority, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
@@ -182,4 +182,17 @@ test("a partner's public key with the id of a pair counts by itself", async () =
   await fixture.keyferry('retire', '--step', '3', '--yes');
   expect(await fixture.labels('source', 'key.class == "private"')).toEqual([]);
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
+});
+
+test('a renamed copy gets the certificate that its old key has got since the move', async () => {
+  const [fixture, pair] = [new MigrationFixture(), newPair()];
+  await fixture.labels('source');
+  await putPair(fixture, 'web', pair, true);
+  fixture.write('keys.csv', 'label,new-label\nweb,tls\n');
+  fixture.describe('keys: keys.csv\ninputs: { wrapping_bits: 2048 }');
+  await fixture.migrate(0);
+  await putCertificate(fixture, 'source', 'web', new Authority('CA').issue('web', pair.publicKey));
+  await fixture.json(5, 'check');
+  await fixture.migrate(0);
+  expect(await fixture.labels('target', 'key.class == "private"')).toEqual(['tls']);
 });
