@@ -93,13 +93,18 @@ test.each([
   expect(await migrate(fixture)).toMatch(screen);
 });
 
-test('a renamed result is not converted again', async () => {
-  const fixture = await cutOver();
+test.each([
+  ['unchanged', /^exit 3: .*a cut-over has already converted it/],
+  ['rewritten', /^exit 3: .*of a file that was cut over and is gone/],
+])('a renamed file that is %s is not converted again', async (state, screen) => {
+  const fixture = await withListedFiles();
+  await migrate(fixture);
+  if (state === 'rewritten') rewrite(fixture, 'target', ivIn(fixture, NEW));
   const rename = (end: string) =>
     renameSync(join(fixture.dir, `data/a.bin${end}`), join(fixture.dir, `data/z.bin${end}`));
   rename('');
   editFile(fixture, MANIFEST, 'a.bin', 'z.bin');
-  expect(await migrate(fixture)).toMatch(/^exit 3: .*a cut-over has already converted it/);
+  expect(await migrate(fixture)).toMatch(screen);
   rename('.reencrypted.json');
   editFile(fixture, NEW, 'a.bin', 'z.bin');
   expect(await migrate(fixture)).toMatch(/^exit 0: .*can go/);

@@ -20,8 +20,9 @@ export interface Observation {
  * Says who has written a file that was cut over, and that no record describes. `cut-over`: a journal has its digest.
  * `untried`: the new device cannot try its key on this file. `two-rows`: the old key has, but its IV is in doubt.
  * `old-row`: the new key has, with an IV that only the old manifest knows.
+ * `renamed`: its row is that of a file which was cut over and is gone.
  */
-export type Writer = 'old-key' | 'new-key' | 'old-row' | 'cut-over' | 'untried' | 'two-rows' | 'unknown';
+export type Writer = 'old-key' | 'new-key' | 'old-row' | 'cut-over' | 'renamed' | 'untried' | 'two-rows' | 'unknown';
 
 export interface Proofs {
   readonly objection: string | null;
@@ -71,6 +72,12 @@ function withTwoRows(seen: Observation): string {
 }
 
 function withoutRecord(seen: Observation, writer: Writer): string {
+  if (writer === 'renamed')
+    return (
+      'its row has the key and IV of a file that was cut over and is gone; ' +
+      `if this is that file, rename its record to ${recordPath(seen.file.path)}, and correct its path in ${newManifestOf(seen)}; ` +
+      'otherwise fill in its sha256, or delete the records of the files that are gone'
+    );
   const ifNew = `restore ${recordPath(seen.file.path)}, or ${OFF_THE_LIST}`;
   if (writer === 'cut-over') return `a cut-over has already converted it, but its record is missing; ${ifNew}`;
   return (

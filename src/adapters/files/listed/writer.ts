@@ -2,12 +2,14 @@
  * Finds out which key has written a file after its cut-over. Applications rewrite such files, and people delete their
  * records. A conversion by the old row could then destroy content without an error, so "old" needs a proof.
  */
+
 import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import type { Cells, CutOver, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
 import { formOf } from './file-form.ts';
 import { FoundFile } from './found-file.ts';
+import { hasRowOfVanishedFile, isResultOfOtherPath } from './renamed-files.ts';
 import { fitsFirstBlock, type Outcome, tryKey } from './result-proof.ts';
 import type { Observation, Writer } from './state.ts';
 
@@ -116,7 +118,10 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
   if (row === undefined) return null;
   const cutOver = history.cutOverFrom(path, row.key ?? '');
   if (cutOver?.digest !== undefined && (await new FoundFile(path).digest()) === cutOver.digest) return 'cut-over';
-  if (cutOver === undefined && (await isResultOfOtherPath(path, row, history))) return 'cut-over';
+  if (cutOver === undefined && history.resultsInPlace().size > 0 && !(await failsIfWrong(path, row))) {
+    if (await isResultOfOtherPath(path, row, history)) return 'cut-over';
+    if (hasRowOfVanishedFile(row, history)) return 'renamed';
+  }
   // People say that a file is old by removing both its record and its new row. A lost manifest says nothing.
   const newRow = seen.hasNewManifest ? seen.newRows.at(-1)?.values : cutOver && { ...row, iv: cutOver.iv ?? '' };
   if (newRow === undefined) return null;
@@ -130,16 +135,6 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
   if (cutOver !== undefined && (await isPutBack(path, cutOver))) return 'old-key';
   // A data key looks random under every key.
   return history.isDataKey ? 'unknown' : await byTrial(path, { row, newRow }, question, history);
-}
-
-/** People rename and copy files after their cut-over, and give them the row from before it. */
-async function isResultOfOtherPath(path: string, row: Cells, history: FileHistory): Promise<boolean> {
-  const results = history.resultsInPlace();
-  if (results.size === 0 || (await failsIfWrong(path, row))) return false;
-  const result = results.get((await new FoundFile(path).digest()) ?? '');
-  if (result === undefined) return false;
-  // A data key keeps its IV. The next migration rightly lists its result, but not for the same old key.
-  return result.iv !== ivIn(row) || history.cutOverFrom(result.path, row.key ?? '') !== undefined;
 }
 
 /** True if a person has renamed `NAME.original` back. All later versions were created after that file. */
