@@ -3,10 +3,11 @@
  * first needed. It only suggests keys: the gate reads each of them again before it relies on one.
  */
 
+import { hash } from 'node:crypto';
 import { type BoundDevice, isKind, notYet, type OtherObject } from '../device/adapter.ts';
 import { ObjectsOfKeys } from '../device/certificate-owners.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { compactLocator, onlyCopy } from '../keys/compact-record.ts';
+import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
@@ -27,6 +28,9 @@ interface Certificates {
   readonly digests: ReadonlySet<string | null>;
   readonly byPublicKey: ReadonlyMap<string | undefined, readonly OtherObject[]>;
 }
+
+/** Two names with one number look like namesakes, which only causes a closer comparison. */
+const numberOfName = (key: Locator): number => hash('sha256', fullName(key), 'buffer').readUIntBE(0, 6);
 
 export class DeviceIndex {
   readonly bound: BoundDevice;
@@ -98,6 +102,20 @@ export class DeviceIndex {
       return found;
     });
     return repeated.has(fullName(key));
+  }
+
+  /** Returns the type of the key with the class, label and id of `key`. It needs far less memory than `namesakes`. */
+  async typeNamed(key: Locator): Promise<string | undefined> {
+    const types = await this.once('types', async () => {
+      const found = new Map<number, string>();
+      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+        for (const { locator } of batch) {
+          const number = numberOfName(locator);
+          found.set(number, found.has(number) ? 'several' : sharedText(locator.type));
+        }
+      return found;
+    });
+    return types.get(numberOfName(key));
   }
 
   /** Returns a value for each key with the class, label and id of `key`. It is null for a key without a fingerprint. */

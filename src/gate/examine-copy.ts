@@ -71,9 +71,9 @@ async function openedPaddings(context: GateContext, holder: BoundDevice, record:
 /** Saves the fingerprints of a whole device. The gate lists a device only once, perhaps before the copy was there. */
 async function mayShareName(context: GateContext, { device: role, locator }: KeyRef): Promise<boolean> {
   const index = context.indexOf(role);
-  const [first, second] = (await index.namesakes(locator)).filter(({ id }) => id === locator.id);
-  if (first === undefined) return false;
-  if (second !== undefined || first.type !== locator.type) return true;
+  const type = locator.id === '' && locator.label === '' ? undefined : await index.typeNamed(locator);
+  if (type === undefined) return false;
+  if (type !== locator.type) return true;
 
   const byName = refOn(index.bound, { ...locator, fingerprint: null, uniqueId: undefined });
   return (await index.bound.device.read(byName, { kcv: false }).catch(onCode('key-ambiguous', null))) === null;

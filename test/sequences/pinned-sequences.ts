@@ -11,7 +11,8 @@ export const STEP_1 = 'run retire-keys-1-stop-encrypting --skip-blocked';
 export const STEP_2 = 'run retire-keys-2-stop-decrypting --skip-blocked';
 export const STEP_3 = 'run retire-keys-3-destroy --skip-blocked';
 export const STEPS_2_AND_3 = [STEP_2, 'wait', STEP_3];
-const WEAKER_COPY = ['delete target', 'run hsm-to-hsm'];
+/** Earlier releases made such a copy without a consent. */
+const WEAKER_COPY = ['delete target', 'run hsm-to-hsm -i allow_lost=encrypt,sign,wrap'];
 
 export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
   {

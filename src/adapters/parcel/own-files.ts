@@ -10,7 +10,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { onlyCopy, sharedText } from '../../keys/compact-record.ts';
+import { onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
@@ -127,10 +127,15 @@ export const DENIED = 'denied';
 const isSameSubject = (one: SeenAnswer, other: SeenAnswer): boolean =>
   one.parcel === other.parcel && one.material === other.material && one.holder === other.holder;
 
+const ANSWER_LINE = /^\d+ \d+ (\S+) \S+ \S+ \S+$/gm;
+
+/** An object for each answer would take three times the memory, so the lines stay text, in 4,096 groups. */
+const groupOf = (key: string): string => key.slice(0, 2);
+
 /** All parcels of a state directory share this file. */
 export class SeenAnswers {
   readonly #path: string;
-  #byKey: Map<string, readonly SeenAnswer[]> | undefined;
+  #groups: Map<string, string> | undefined;
 
   constructor(home: string) {
     this.#path = join(home, 'parcels', 'answers.txt');
@@ -139,29 +144,32 @@ export class SeenAnswers {
   async add(answer: SeenAnswer): Promise<void> {
     const { key, parcel, material, holder, at, readAt } = answer;
     if (this.about(key).some((known) => isSameSubject(known, answer) && known.at === at)) return;
-    await append(this.#path, [`${at} ${readAt} ${key} ${parcel} ${material} ${holder}`]);
-    keepAnswer(this.#read(), answer);
+    const line = `${at} ${readAt} ${key} ${parcel} ${material} ${holder}`;
+    await append(this.#path, [line]);
+    keepLine(this.#read(), key, line);
   }
 
+  /** Returns the answer that was read last for each subject. */
   about(key: string): readonly SeenAnswer[] {
-    return this.#read().get(key) ?? [];
+    let answers: readonly SeenAnswer[] = [];
+    for (const line of this.#read().get(groupOf(key))?.split('\n') ?? []) {
+      if (!line.includes(key)) continue;
+      const [at, readAt, own, parcel = '', material = '', holder = ''] = line.split(' ');
+      const answer = { key, parcel, material, holder, at: Number(at), readAt: Number(readAt) };
+      if (own === key) answers = [...answers.filter((known) => !isSameSubject(known, answer)), answer];
+    }
+    return answers;
   }
 
-  #read(): Map<string, readonly SeenAnswer[]> {
-    if (this.#byKey !== undefined) return this.#byKey;
-    const byKey = new Map<string, readonly SeenAnswer[]>();
-    const rows = textOf(this.#path).matchAll(/^(\d+) (\d+) (\S+) (\S+) (\S+) (\S+)$/gm);
-    for (const [, at, readAt, key = '', parcel = '', material = '', holder = ''] of rows)
-      keepAnswer(byKey, { key, parcel, material, holder, at: Number(at), readAt: Number(readAt) });
-    this.#byKey = byKey;
-    return byKey;
+  #read(): Map<string, string> {
+    if (this.#groups !== undefined) return this.#groups;
+    const groups = new Map<string, string>();
+    for (const [line, key = ''] of textOf(this.#path).matchAll(ANSWER_LINE)) keepLine(groups, key, line);
+    this.#groups = groups;
+    return groups;
   }
 }
 
-function keepAnswer(byKey: Map<string, readonly SeenAnswer[]>, answer: SeenAnswer): void {
-  const others = byKey.get(answer.key)?.filter((known) => !isSameSubject(known, answer)) ?? [];
-  byKey.set(
-    answer.key,
-    others.concat({ ...answer, parcel: sharedText(answer.parcel), holder: sharedText(answer.holder) }),
-  );
+function keepLine(groups: Map<string, string>, key: string, line: string): void {
+  groups.set(groupOf(key), `${groups.get(groupOf(key)) ?? ''}\n${line}`);
 }

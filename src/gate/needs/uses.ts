@@ -58,8 +58,8 @@ async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy | FoundSuccessor)
   const { old, search, stays } = key;
   const loss = await lossOfPublicKey(key);
   if (loss === undefined) return undefined;
-  const lost = loss.uses.filter((use) => !search.allowedLosses?.includes(use));
-  if (lost.length === 0) return met(stays.consent([...(copy.waived ?? []), ...loss.uses]));
+  const needed = loss.uses.filter((use) => !search.allowedLosses?.includes(use));
+  if (needed.length === 0) return met(stays.consent([...(copy.waived ?? []), ...loss.uses]));
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
 
   const first = loss.runs?.length ? `first switch the old one on again with ${rollbacksOf(loss.runs)}, then ` : '';
@@ -69,8 +69,8 @@ async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy | FoundSuccessor)
       : ['the public key of its successor', 'import it from its .pub.pem file or CSR with the tool of the device'];
   const problem = loss.isMissing
     ? `${subject} is missing ${placeOf(copy)}; ${wayToAdd}`
-    : `${subject} ${placeOf(copy)} ${lacking(lost)}; switch that on with the tool of the device`;
-  return open('lost-public-key', `${problem}, or add ${lost.join(',')} to the input allow_lost`);
+    : `${subject} ${placeOf(copy)} ${lacking(needed)}; switch that on with the tool of the device`;
+  return open('lost-public-key', `${problem}, or add ${needed.join(',')} to the input allow_lost`);
 }
 
 /**
