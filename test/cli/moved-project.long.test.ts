@@ -212,7 +212,6 @@ describe('a copy', () => {
     await kill(original, 'reencrypt', ...WHOLE);
     await inCopy(original, async (copy) => {
       for (const name of namesIn(copy)) utimesSync(join(copy.dir, 'data', name), 1e9, 1e9);
-      await copy.migrate(1, ...WHOLE);
       await copy.migrate(0, ...WHOLE);
       await expectFinished(copy);
     });
