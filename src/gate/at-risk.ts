@@ -1,3 +1,4 @@
+/** Reads the object of a question and looks for its substitute, so that all needs speak about the same things. */
 import { type KeyRecord, type Locator, labelHex } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/findings.ts';

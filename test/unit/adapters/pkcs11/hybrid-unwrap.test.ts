@@ -12,13 +12,14 @@ import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import type { KeyRef } from '../../../../src/keys/key-record.ts';
 import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
+import { ECDSA_MECHANISMS, mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import type { Personality } from '../../../../src/simulators/pkcs11/personality.ts';
 import { makeKey, makeRoute, openStubbed, SALT, unwrapCall, wrapCall } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 
 const HYBRID = 'rsa-aes-kwp-sha256';
-const MECHANISMS = mechanismsWithout(CKM.RSA_AES_KEY_WRAP);
+/** The copy of an EC key shares the id of its source here, so only its signatures show its public key. */
+const MECHANISMS = [...mechanismsWithout(CKM.RSA_AES_KEY_WRAP), ...ECDSA_MECHANISMS];
 const profile = { ...NEUTRAL_PROFILE, settle: { reads: 1, intervalMs: 0 } };
 
 interface Options {
