@@ -14,6 +14,9 @@ const PINNED: readonly Life[] = [
   ['moved', 'data', ['cut over', 'delete the record', 'delete the original']],
   ['replaced', 'data', ['no room for .new']],
   ['replaced', 'deks', ['cut over', 'delete the file', 'delete the record', 'delete the original', 'delete the row']],
+  ['replaced', 'deks', ['cut over', 'copy the folder', 'write with the new key']],
+  ['moved', 'deks', ['cut over', 'write with the old key']],
+  ['moved', 'data', ['cut over', 'write with the old key', 'write with the new key']],
 ];
 
 const step = fc.constantFrom(...(Object.keys(STEPS) as Step[]));

@@ -18,9 +18,10 @@ type Side = 'source' | 'target';
 const HEADING = 'path,key,algorithm,iv,sha256\n';
 const RECORD = 'a.reencrypted.json';
 const LISTS = { source: 'files.csv', target: 'files.csv.new' };
+const KEPT_ROWS = 'kept.csv';
 const CONVERT = ['migrate', '--yes', '--allow-plaintext'];
 const CUT_OVER = [...CONVERT, '--cut-over'];
-const MAX_ROUNDS = 5;
+const MAX_ROUNDS = 6;
 
 export const STEPS = {
   convert: (life) => life.command(...CONVERT),
@@ -148,13 +149,21 @@ export class FileLife {
     const newIv = this.#ivFor('target');
     if (obstacle !== undefined) this.remove(obstacle);
     else if (this.#writer === 'source' && /delete its row in|with only the heading/.test(screen)) {
+      const oldIv = this.#ivFor('source');
+      if (oldIv !== undefined && screen.includes('correct its row')) this.#list('source', oldIv);
       this.remove(RECORD);
       this.unlist('target');
     } else if (screen.includes('write its IV and SHA-256') && newIv !== undefined)
       this.#list('target', newIv, hash('sha256', this.#content));
-    else if (screen.includes('write its present SHA-256 into its row') && this.#writer === 'source')
-      this.#list('source', this.#ivFor('source') ?? '', hash('sha256', this.#content));
-    else if (/take it off the list|there is no file/.test(screen)) this.unlist('source');
+    else if (screen.includes('write its present SHA-256 into its row'))
+      this.#list('source', this.#ivFor(this.#writer) ?? '', hash('sha256', this.#content));
+    else if (screen.includes('undo the change of its row')) {
+      this.#list('target', this.#ivFor(this.#writer) ?? '');
+      this.#list('source', JSON.parse(String(this.#read(RECORD))).original.iv);
+    } else if (screen.includes('keep its row elsewhere')) {
+      this.#fixture.write(KEPT_ROWS, this.#read(LISTS.target));
+      this.unlist('target');
+    } else if (/take it off the list|there is no file/.test(screen)) this.unlist('source');
   }
 
   #isReadable(): boolean {
@@ -162,7 +171,7 @@ export class FileLife {
   }
 
   /** The independent reader tries each IV that stands in these files. */
-  #ivFor(side: Side, places = [LISTS.source, LISTS.target, RECORD]): string | undefined {
+  #ivFor(side: Side, places = [LISTS.source, LISTS.target, RECORD, KEPT_ROWS]): string | undefined {
     const key = this.#keyOn(side);
     const ivs = places.flatMap((name) => String(this.#read(name)).match(/\b[0-9a-f]{32}\b/g) ?? []);
     return ivs.find((iv) => {

@@ -136,7 +136,7 @@ const shortReason = ({ reason, causes }: StageDocument['blocked'][number]): stri
 
 /** A reason stands once, with its count. */
 function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
-  return stages.flatMap(({ isLater, blocks, blocked, summary, noun }) => {
+  const lines = stages.flatMap(({ isLater, blocks, blocked, summary, noun }) => {
     if (isLater) return [];
     const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
     return [
@@ -145,6 +145,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
       ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
     ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
   });
+  return [...new Set(lines)];
 }
 
 /** Only a change of the playbook brings these items further. */

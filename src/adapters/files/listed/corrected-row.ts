@@ -195,11 +195,16 @@ async function whyInDoubt(
   const reading = await tryKeys(path, record, devices);
   // Such a file is not known to come from the result, so writer.ts decides about it.
   if (reading?.key === 'old' || (reading === null && (await statIfThere(original)) === null)) return null;
+  const { sha256 } = row.cells;
+  const trial = sha256 ? await tryKey(path, { encryption: record.result, record, devices, sha256 }) : null;
+  const ifRight =
+    trial?.outcome === 'untried'
+      ? 'no open device can check the SHA-256 of its row, so if it is right,'
+      : 'if it is right, write its present SHA-256 into its row, with its present IV, or';
   return (
     `it was converted with another ${cell} than its row has now, and has been written since, so keyferry keeps both files and their keys; ` +
     `if it is damaged, move it away, give ${original} its name, and convert that again; ` +
-    'if it is right, write its present SHA-256 into its row, ' +
-    'or first copy the IV with which its application reads it into the new manifest, and then undo the change of its row'
+    `${ifRight} first copy the IV with which its application reads it into the new manifest, and then undo the change of its row`
   );
 }
 

@@ -75,7 +75,8 @@ async function withRecord(seen: Observation, question: StateQuestion, record: Re
   if (withOldKey === 'proven') return 'old-key';
   if (withOldKey === 'readable' && (isReplaced ?? withNewKey.some((each) => each !== 'untried')))
     return (await isOldIvInDoubt(seen, question, record)) ? 'two-rows' : 'old-key';
-  return record.isDataKey === true && withNewKey.every((each) => each === 'untried') ? 'untried' : 'unknown';
+  // Some devices unwrap a data key, but cannot compute the digest that would prove it.
+  return record.isDataKey === true && withNewKey.includes('untried') ? 'untried' : 'unknown';
 }
 
 /** An application can have got the new manifest, and still use the old device. */
