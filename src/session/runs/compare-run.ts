@@ -49,7 +49,7 @@ export async function withComparison<Shown>(
     }
     const withDevices = await withDevicesOf(caller, options, journal);
     const pinned = await pinnedPlaybook(planned, withDevices);
-    const without = absentRole(pinned, options);
+    const without = absentRole(pinned, planned, options);
     const plan = { ...planned, devices: planned.devices.filter(({ role }) => role !== without) };
     const present = Object.fromEntries(Object.entries(pinned.devices).filter(([role]) => role !== without));
     const moved = await findMovedFiles(caller, options.home, journal, pinned);
@@ -84,13 +84,14 @@ export async function withComparison<Shown>(
   });
 }
 
-/** With `--all`, the role of `--without` counts only in the runs that can work without it. */
-function absentRole({ over, devices }: Playbook, { without, all }: VerifyOptions): string | undefined {
+/** `--without` names a role or a device. With `--all`, it counts only in the runs that can work without it. */
+function absentRole({ over, devices }: Playbook, plan: PlanHead, { without, all }: VerifyOptions): string | undefined {
   const removable = over?.kind === 'keys' ? [over.from] : Object.keys(devices);
   if (without === undefined || removable.includes(without)) return without;
   // Playbooks for one route name their roles after the products, such as `classic`.
   if (without === 'source' && over?.kind === 'keys' && !(without in devices)) return over.from;
-  if (all) return undefined;
+  const named = plan.devices.find(({ name, role }) => name === without && removable.includes(role));
+  if (named !== undefined || all) return named?.role;
   throw new KeyferryError('usage', `verify can work without ${removable.join(' or ')}, but not without ${without}.`);
 }
 
