@@ -85,7 +85,7 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
   const stays = new WhatStays(context, [question.device, ...(question.laterLosses ?? [])]);
   const record = (await replacedOldest(context, question.record, own)) ?? question.record;
   const old = new OldKey(own.bound, record, ledger.find(record), options.salt);
-  const writtenLosses = ledger.choicesOf(record.locator.serial).flatMap(({ allowedLosses = [] }) => allowedLosses);
+  const writtenLosses = ledger.consentsOf(record.locator.serial).flatMap(({ allowedLosses = [] }) => allowedLosses);
   const search: SubstituteSearch = {
     old,
     others: stays.devices,

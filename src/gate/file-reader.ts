@@ -44,7 +44,7 @@ function lacksNewRow(file: ListedFile, seen: FileReading, key: Locator, context:
   const { state, record } = seen.current;
   if (state !== 'committed' || record.original.key.serial !== key.serial) return false;
   if (file.manifest === null || !context.owner.isNewRowBehind(seen, file.manifest)) return false;
-  return isOfMigration(file, key, context) && !context.ledger.choicesOf(key.serial).some((each) => each.hasOwnCutOver);
+  return isOfMigration(file, key, context) && !context.ledger.consentsOf(key.serial).some((each) => each.hasOwnCutOver);
 }
 
 /** Looks in the record of the file for another key than `key`, and tries that key on its device. */

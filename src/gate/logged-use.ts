@@ -46,7 +46,7 @@ async function useOfKey({ old }: KeyAtRisk, uses: readonly RecordedUse[]): Promi
 
 function presentStatements({ context, question, old }: KeyAtRisk): readonly string[] {
   if (question.unused !== undefined) return [question.unused];
-  return context.ledger.choicesOf(old.record.locator.serial).flatMap(({ unused }) => unused ?? []);
+  return context.ledger.consentsOf(old.record.locator.serial).flatMap(({ unused }) => unused ?? []);
 }
 
 async function judgeUse(key: KeyAtRisk, use: RecordedUse, stated: UnusedStatement | undefined): Promise<Answer> {

@@ -35,6 +35,8 @@ export interface CurrentMigration {
   readonly file: string;
   /** The name of the old device in the devices file. Null: it could be any device. */
   readonly from: string | null;
+  /** True if the running command names this file. */
+  readonly isOfCommand?: boolean;
   /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
   readonly problem?: string;
   /** Returns a digest of the content of the file and its lists. Absent if the file cannot be read. */

@@ -5,6 +5,7 @@
  * the ledger, and the gate reads it.
  */
 
+import { dirname, resolve } from 'node:path';
 import type { OtherObject } from '../device/adapter.ts';
 import { isPublicObject } from '../device/adapter.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
@@ -95,6 +96,8 @@ export class Ledger {
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
+  /** The names of the migrations whose runs have used each device, by its serial number. */
+  readonly #deviceUsers = new Map<string, Set<string | null>>();
   readonly #facts = new FactTable();
   /** The first key with each name. */
   readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
@@ -158,6 +161,14 @@ export class Ledger {
     this.#deviceNames.set(serial, (this.#deviceNames.get(serial) ?? new Set<string>()).add(name));
   }
 
+  noteUse(serial: string, migration: string): void {
+    this.#deviceUsers.set(serial, (this.#deviceUsers.get(serial) ?? new Set<string | null>()).add(migration));
+  }
+
+  isUsedBy(serial: string, { name }: CurrentMigration): boolean {
+    return this.#deviceUsers.get(serial)?.has(name) === true;
+  }
+
   /** True if a devices file has given this name to the device, now or in an earlier run. */
   hasHadName(serial: string, name: string): boolean {
     return this.#deviceNames.get(serial)?.has(name) === true;
@@ -192,6 +203,19 @@ export class Ledger {
     return this.migrationsOf(serial).flatMap(({ choices }) => choices ?? []);
   }
 
+  /**
+   * Like `choicesOf`, for what lets a key go. Folders that share a state directory can give one name to different
+   * devices. A name is enough for a demand, but a consent must come from a folder that works with this device.
+   */
+  consentsOf(serial: string): readonly Choices[] {
+    const possible = this.migrationsOf(serial);
+    if (possible.length <= 1) return this.choicesOf(serial);
+    const folderOf = ({ file }: CurrentMigration): string => dirname(resolve(file));
+    const folders = possible.filter((each) => each.isOfCommand === true || this.isUsedBy(serial, each)).map(folderOf);
+    const own = possible.filter((each) => folders.length === 0 || folders.includes(folderOf(each)));
+    return own.flatMap(({ choices }) => choices ?? []);
+  }
+
   /** Returns the files that runs have read or put under this key, and those that a manifest lists for it now. */
   filesOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf'>): readonly ListedFile[] {
     const { locator, versionOf } = key;
@@ -219,7 +243,7 @@ export class Ledger {
    */
   statementOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>): string | null {
     const locator = namedKey(key);
-    for (const choices of this.choicesOf(locator.serial)) {
+    for (const choices of this.consentsOf(locator.serial)) {
       const statement = choices.statementFor(locator) ?? choices.statement;
       if (statement !== undefined && choices.whyUnlisted(locator) === null) return statement;
     }
@@ -237,11 +261,11 @@ export class Ledger {
   }
 
   trustIn(key: Locator & Versioned): readonly TrustStatement[] {
-    return this.choicesOf(key.serial).flatMap((choices) => choices.trustIn(key));
+    return this.consentsOf(key.serial).flatMap((choices) => choices.trustIn(key));
   }
 
   namedSuccessorOf(key: Locator & Versioned): string | undefined {
-    return this.choicesOf(key.serial).flatMap((choices) => choices.namedSuccessorOf(key) ?? [])[0];
+    return this.consentsOf(key.serial).flatMap((choices) => choices.namedSuccessorOf(key) ?? [])[0];
   }
 
   /** True if the row of a replaced key names another successor. This is for screens: the gate asks the devices. */

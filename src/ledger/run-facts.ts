@@ -195,6 +195,8 @@ class RunFacts {
     const { run, plan } = record;
     this.#moved = moved;
     for (const device of plan.devices) ledger.noteName(device);
+    const migration = migrationOf(plan);
+    if (migration !== undefined) for (const { serial } of plan.devices) ledger.noteUse(serial, migration);
     this.#ledger = ledger;
     this.#record = record;
     this.#sightings = new Sightings(ledger);

@@ -93,6 +93,7 @@ export async function findKeyStages(
   const records = survey.keys.map(({ record }) => record);
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
+  work.surveyed.serial = serial;
   const listed = await listedIn(work, records, { serial, ledger });
   await witness?.surveyed(survey.keys, listed);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');

@@ -37,6 +37,8 @@ export interface OpenMigration extends Work {
   readonly to: DeviceSettings;
   /** The names of the simulated ones among the old, the new and the escrow device. */
   readonly simulated: readonly string[];
+  /** Has the serial number of the old device as soon as the command has surveyed it. */
+  readonly surveyed: { serial?: string };
   readonly list: KeyList | undefined;
   /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
   readonly mover: string | undefined;
@@ -96,7 +98,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
     .flat()
     .filter((name) => file.devices[name]?.driver === 'simulated');
   const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
-  return { ...work, escrowGaps, follow: followRun, from, to, simulated, mover, list, ...written };
+  return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, list, ...written };
 }
 
 function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {

@@ -94,7 +94,10 @@ export async function conclude(ending: Ending): Promise<MigrationResult> {
 /** If somebody has damaged the file of the migration meanwhile, the file counts as the command has read it. */
 export async function followedBy(work: OpenMigration, ledger: Ledger): Promise<FollowedMigration> {
   const { migration, options, from, to } = work;
-  const found = findMigration(ledger, { file: migration.file }) ?? follow(ledger, await currentOf(migration, options));
+  const { serial } = work.surveyed;
+  const found =
+    findMigration(ledger, { file: migration.file, serial }) ??
+    follow(ledger, await currentOf(migration, options), serial);
   return { ...found, from, to };
 }
 

@@ -26,12 +26,14 @@ export interface FollowedMigration {
   readonly rollbacks: readonly string[];
 }
 
-/** Tells which migration a command is about. Without either field, the state directory decides. */
+/** Tells which migration a command is about. Without a name or a file, the state directory decides. */
 export interface MigrationName {
   /** The name of the migration to which the run of the command belongs. */
   readonly name?: string | undefined;
   /** The path of the migration that the command names. */
   readonly file?: string | undefined;
+  /** The serial number of its old device, if the command has opened that. */
+  readonly serial?: string | undefined;
 }
 
 /**
@@ -44,7 +46,7 @@ export function findMigration(ledger: Ledger, given: MigrationName): FollowedMig
   for (const current of named ?? ledger.migrations) {
     const { choices } = current;
     if (current.from === null || choices === undefined) continue;
-    const migration = follow(ledger, { ...current, choices });
+    const migration = follow(ledger, { ...current, choices }, given.serial);
     const isWayBack = migration.rollbacks.length > 0 || oldDevices.some(({ device }) => device.name === choices.to);
     if (migration.old !== undefined || oldDevices.length === 0 || named !== undefined || isWayBack) return migration;
   }
@@ -59,13 +61,25 @@ function namedMigrations({ migrations }: Ledger, { name, file }: MigrationName):
 
 const lastReadOf = ({ listed, counted }: ReadDevice): number => Math.max(listed?.at ?? 0, counted?.at ?? 0);
 
-export function follow(ledger: Ledger, current: CurrentMigration & { readonly choices: Choices }): FollowedMigration {
+/** The name can stand for another device in another folder, or before a mistake in the devices file was corrected. */
+function oldDeviceOf(ledger: Ledger, current: CurrentMigration, serial: string | undefined): ReadDevice | undefined {
+  const named = ledger.oldDevices
+    .filter(({ device }) => ledger.migrationsOf(device.serial).some((each) => each.from === current.from))
+    .toSorted((one, other) => lastReadOf(one) - lastReadOf(other));
+  if (serial !== undefined) return named.find(({ device }) => device.serial === serial);
+  const mayBeOwn = ({ device }: ReadDevice): boolean =>
+    ledger.isUsedBy(device.serial, current) || !ledger.migrations.some((each) => ledger.isUsedBy(device.serial, each));
+  return named.findLast(mayBeOwn) ?? named.at(-1);
+}
+
+export function follow(
+  ledger: Ledger,
+  current: CurrentMigration & { readonly choices: Choices },
+  serial?: string,
+): FollowedMigration {
   const { name, file, choices, manifest, deks } = current;
   const from = current.from ?? '';
-  // The name may have stood for another device earlier, for example before a mistake in the devices file was corrected.
-  const old = ledger.oldDevices
-    .toSorted((one, other) => lastReadOf(one) - lastReadOf(other))
-    .findLast(({ device }) => ledger.migrationsOf(device.serial).some((each) => each.from === from));
+  const old = oldDeviceOf(ledger, current, serial);
   const seen = [...(ledger.checks.get(old?.device.serial ?? '')?.others ?? []), ...(old?.by.devices ?? [])];
   const isChosen = (key: Locator): boolean => choices.whyLeft(key) === null && choices.whyUnlisted(key) === null;
   return {

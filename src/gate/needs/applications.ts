@@ -35,7 +35,7 @@ async function askLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Prom
 }
 
 const hasConsent = ({ context, old }: KeyAtRisk): boolean =>
-  context.ledger.choicesOf(old.record.locator.serial).some(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
+  context.ledger.consentsOf(old.record.locator.serial).some(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
 
 async function mayBeStated(key: KeyAtRisk, text: string): Promise<Answer> {
   const { old, stays } = key;

@@ -68,7 +68,7 @@ async function sameAtOtherSite(
   const lack = (at: number): string => `the other site lacks its certificate ${missing[at]?.name}`;
   if (!examined.refusesCertificates) return open('lost-certificate', `${lack(0)}; ${WAY_TO_OTHER_SITE}`);
 
-  const place = context.ledger.choicesOf(question.record.locator.serial)[0]?.certificates ?? 'certificates';
+  const place = context.ledger.consentsOf(question.record.locator.serial)[0]?.certificates ?? 'certificates';
   const folder = await context.certificateFolder(place);
   const paths = missing.map((certificate) => folder.pathOf(certificate));
   if (paths[0] !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(paths[0]));
@@ -188,7 +188,7 @@ export async function demandsOn(
   successor: Locator,
 ): Promise<readonly CountedDemand[]> {
   const replacement = { from: old.bound, old: old.record.locator, entry: old.entry, to: on, successor };
-  const migrations = context.ledger.choicesOf(old.record.locator.serial);
+  const migrations = context.ledger.consentsOf(old.record.locator.serial);
   let best: readonly CountedDemand[] = [];
   for (const choices of migrations.length === 0 ? [undefined] : migrations) {
     const folder = await context.certificateFolder(choices?.certificates ?? '');

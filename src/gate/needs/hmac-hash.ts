@@ -48,7 +48,7 @@ export async function hmacHash(key: KeyAtRisk): Promise<Answer> {
 
 /** The run that has created the KMS key speaks only where the operator says nothing now. */
 function choiceFor({ context, question, old, substitute }: KeyAtRisk): HashChoice {
-  const migrations = context.ledger.choicesOf(old.record.locator.serial);
+  const migrations = context.ledger.consentsOf(old.record.locator.serial);
   const [listed] = migrations.flatMap((choices) => choices.listedHashOf(namedKey(old.record)) ?? []);
   const [written] = migrations.flatMap((choices) => choices.hmacHash ?? []);
   const serial = isFoundKey(substitute) ? substitute.locator?.serial : undefined;

@@ -151,10 +151,16 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
       (existsSync(place.path) ? migrations : missing).push(unreadable(place, read));
       continue;
     }
-    const typed = given.migrationFile !== undefined && place === places[0] ? given.migrationInputs : {};
+    const isOfCommand = given.migrationFile !== undefined && place === places[0];
+    const typed = isOfCommand ? given.migrationInputs : {};
     const isReplaced = migrations.some(({ name }) => name === read.migration);
     const current = await currentOf(read, { ...given, migrationInputs: typed }, watch);
-    migrations.push({ ...current, file: shown(place.path), choices: isReplaced ? undefined : current.choices });
+    migrations.push({
+      ...current,
+      file: shown(place.path),
+      isOfCommand,
+      choices: isReplaced ? undefined : current.choices,
+    });
   }
   return {
     migrations: [...migrations, ...missing.filter(({ name }) => migrations.every((found) => found.name !== name))],
