@@ -28,7 +28,9 @@ interface LateKey {
   readonly way?: string | undefined;
 }
 
-/** Returns one note for the labels, and one for each input. */
+const OTHER_LABEL = 'another label than the list has now';
+
+/** Returns one note for the labels on each device, and one for each input. */
 export function lateCorrections(
   work: OpenMigration,
   keys: readonly SurveyedKey[],
@@ -48,7 +50,7 @@ export function lateCorrections(
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
     if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))
-      addTo(namesByDifference, 'another label than the list has now', {
+      addTo(namesByDifference, OTHER_LABEL, {
         name: label,
         arrival,
         way: work.to.adapter === 'kms' ? LASTING_INPUTS.alias_prefix?.way : undefined,
@@ -56,11 +58,29 @@ export function lateCorrections(
     for (const { difference, way } of changedInputs(arrival, record, inputs))
       addTo(namesByDifference, difference, { name: label || shownName(record), arrival, way });
   }
-  return [...namesByDifference].map(([difference, late]) => {
-    const names = late.map(({ name }) => name);
-    const which = `${counted(names.length, 'key')} (${firstNames(names, 3)})`;
-    return `${which} arrived on ${work.migration.to} with ${difference}. migrate does not change a key that has arrived. ${late[0]?.way ?? waysToOthers(work, late)}`;
-  });
+  const notes = [...namesByDifference].map(([difference, late]) =>
+    noteAbout(work, late, `${work.migration.to} with ${difference}`),
+  );
+  const { escrow } = work.migration;
+  const misnamed =
+    escrow === undefined ? [] : keys.flatMap(({ record }) => misnamedEscrowCopy(record, { ledger, listed }) ?? []);
+  return misnamed.length === 0 ? notes : [...notes, noteAbout(work, misnamed, `the escrow device with ${OTHER_LABEL}`)];
+}
+
+function noteAbout(work: OpenMigration, late: readonly LateKey[], placeAndDifference: string): string {
+  const names = late.map(({ name }) => name);
+  const which = `${counted(names.length, 'key')} (${firstNames(names, 3)})`;
+  return `${which} arrived on ${placeAndDifference}. migrate does not change a key that has arrived. ${late[0]?.way ?? waysToOthers(work, late)}`;
+}
+
+/** An escrow copy is made before its key moves, so it can be the only one that has a mistyped label. */
+function misnamedEscrowCopy(record: KeyRecord, { ledger, listed }: Omit<Arrivals, 'serial'>): LateKey | null {
+  const listing = listed?.get(locatorName(record.locator));
+  if (listing === undefined || record.class === 'public' || record.versionOf !== undefined) return null;
+  const arrival = ledger.find(record)?.arrivals.findLast(({ state, by }) => state === 'holds' && by.isEscrow);
+  if (arrival === undefined) return null;
+  const label = givenLabel(arrival, record);
+  return label === null || fitsLabel(label, listing.newName?.label ?? record.label) ? null : { name: label, arrival };
 }
 
 /** A rollback deletes copies, but never a successor. */

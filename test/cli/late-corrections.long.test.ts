@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { encryptFile, HEADING, LISTED, MANIFEST, screenOf } from '../support/files/listed-data.ts';
-import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 test('migrate names the keys for which a corrected label or input comes too late', async () => {
   const fixture = new MigrationFixture();
@@ -19,6 +19,23 @@ test('migrate names the keys for which a corrected label or input comes too late
   const screen = await screenOf(fixture, 'migrate', '--yes');
   expect(screen).toContain('1 key (odrers) arrived on target with another label than the list has now.');
   expect(screen).toMatch(/2 keys \([^)]*\) arrived on target with extractable: true, but that input is false now\./);
+});
+
+test('migrate names an escrow copy with a mistyped label, and its advice corrects the label', async () => {
+  const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
+  await fixture.fill('moved-', 1);
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,odrers\n');
+  fixture.describe('keys: keys.csv\nescrow: spare');
+  await fixture.migrate(0);
+
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,orders\n');
+  const screen = await screenOf(fixture, 'migrate', '--yes');
+  expect(screen).toContain('1 key (odrers) arrived on the escrow device with another label');
+  for (const [, run = ''] of screen.matchAll(/keyferry rollback (\S+)/g))
+    await fixture.json(0, 'rollback', run, '--yes');
+  await fixture.migrate(0);
+  expect([await fixture.labels('target'), await fixture.labels('spare')]).toEqual([['orders'], ['orders']]);
+  expect(await screenOf(fixture, 'migrate', '--yes')).not.toContain('arrived on');
 });
 
 test('a moved key stays needed while a converted file has its original, but no record', async () => {
