@@ -4,12 +4,12 @@
  * or lost on its way is noticed, and concerns its key alone.
  */
 import { hash, type KeyObject } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { type Dir, opendirSync } from 'node:fs';
 import { join } from 'node:path';
 import { onlyCopy } from '../../keys/compact-record.ts';
 import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { readNamedFile, readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
-import { signatureForms, signedForms, textAsWritten } from './carried-files.ts';
+import { linesAsWritten, partsOf, signatureForms, signedForms, textAsWritten } from './carried-files.ts';
 import { keyFileAsWritten } from './key-file.ts';
 import { OBJECT_FILE, objectFileAsWritten } from './object-file.ts';
 
@@ -53,9 +53,9 @@ export class Contents {
 
   /** Throws `file-unreadable`. `signers`: the people whose signatures count. */
   constructor(folder: string, ending: Ending, signers: readonly KeyObject[]) {
-    const names = namesIn(folder);
+    const names = namesIn(folder, (name) => hasEnding(name, ending) || LIST.test(name));
     this.folder = folder;
-    this.names = names.filter((name) => hasEnding(name, ending)).map(onlyCopy);
+    this.names = names.filter((name) => hasEnding(name, ending));
     this.#names = new Set(this.names);
     this.#lists = names.filter((name) => LIST.test(name)).map((name) => readList(join(folder, name), ending, signers));
   }
@@ -105,30 +105,37 @@ export async function* withPauses<Value>(values: Iterable<Value>): AsyncIterable
   }
 }
 
-/** Throws `file-unreadable`. */
-export function namesIn(folder: string): readonly string[] {
+/** Returns the wanted names, sorted. `readdir` would hold all names several times. Throws `file-unreadable`. */
+export function namesIn(folder: string, isWanted: (name: string) => boolean): readonly string[] {
+  const names: string[] = [];
+  let entries: Dir | undefined;
   try {
-    return readdirSync(folder).sort();
+    entries = opendirSync(folder);
+    for (let entry = entries.readSync(); entry !== null; entry = entries.readSync())
+      if (isWanted(entry.name)) names.push(onlyCopy(entry.name));
+    return names.sort();
   } catch (cause) {
     throw unreadableFile(folder, 'The folder', cause);
+  } finally {
+    entries?.closeSync();
   }
 }
 
 function readList(path: string, ending: Ending, signers: readonly KeyObject[]): List {
   const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
-  const text = textAsWritten(bytes);
   const files = new Map<string, string>();
   // A text that was cut out of the list would keep the whole list in memory.
-  for (const [, sha256 = '', name = ''] of text.matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
-    if (hasEnding(name, ending)) files.set(onlyCopy(name), onlyCopy(sha256));
+  for (const part of partsOf(bytes))
+    for (const [, sha256 = '', name = ''] of linesAsWritten(part).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
+      if (hasEnding(name, ending)) files.set(onlyCopy(name), onlyCopy(sha256));
   return {
-    isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, signedForms(bytes, text), signers),
+    isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, signedForms(bytes), signers),
     files,
   };
 }
 
 /** Throws `file-unreadable` if the signature exists and cannot be read. */
-function isSignedBy(path: string, forms: Iterable<string>, signers: readonly KeyObject[]): boolean {
+function isSignedBy(path: string, forms: Iterable<string | Buffer>, signers: readonly KeyObject[]): boolean {
   let signatures: readonly Uint8Array[];
   try {
     signatures = signatureForms(readRegularFile(signatureOf(path), MAX_SIGNATURE_BYTES));
@@ -147,10 +154,12 @@ export const signatureOf = (list: string): string => list.replace(/txt$/, 'sig')
 /**
  * The text is in the format of `sha256sum`. The name follows from the text, so a repeated call writes the same file.
  */
-export function newList(files: ReadonlyMap<string, string>): { readonly name: string; readonly text: string } {
-  const text = [...files]
-    .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([name, sha256]) => `${sha256}  ${name}\n`)
-    .join('');
+export function newList(files: ReadonlyMap<string, string>): { readonly name: string; readonly text: Buffer } {
+  const names = [...files.keys()].sort();
+  const lineOf = (name: string): string => `${files.get(name)}  ${name}\n`;
+  // A string would be copied for its digest, for its signature and for its file.
+  const text = Buffer.alloc(names.reduce((length, name) => length + Buffer.byteLength(lineOf(name)), 0));
+  let filled = 0;
+  for (const name of names) filled += text.write(lineOf(name), filled);
   return { name: `list-${sha256Of(text).slice(0, 12)}.txt`, text };
 }

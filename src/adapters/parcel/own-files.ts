@@ -15,6 +15,7 @@ import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts
 import { addTo } from '../../lists-by-key.ts';
 import { fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
+import { partsOf } from './carried-files.ts';
 import type { Ending } from './contents.ts';
 
 async function append(path: string, lines: readonly string[]): Promise<void> {
@@ -28,11 +29,15 @@ async function append(path: string, lines: readonly string[]): Promise<void> {
   }
 }
 
-function textOf(path: string): string {
+function* linesIn(path: string, pattern: RegExp): Iterable<RegExpExecArray> {
+  for (const part of partsOf(bytesOf(path))) yield* part.matchAll(pattern);
+}
+
+function bytesOf(path: string): Buffer {
   try {
-    return readFileSync(path, 'latin1');
+    return readFileSync(path);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return '';
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return Buffer.alloc(0);
     throw fileError(error, `${path} cannot be read`);
   }
 }
@@ -53,7 +58,7 @@ export class OwnFiles {
   /** Maps the names with this ending to the SHA-256 of their newest content. */
   all(ending: Ending): ReadonlyMap<string, string> {
     const files = new Map<string, string>();
-    for (const [, sha256 = '', name = ''] of textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(\S+)$/gm))
+    for (const [, sha256 = '', name = ''] of linesIn(this.#path, /^([0-9a-f]{64}) {2}(\S+)$/gm))
       if (name.endsWith(ending)) files.set(onlyCopy(name), onlyCopy(sha256));
     return files;
   }
@@ -97,7 +102,7 @@ export class KnownFingerprints {
   #read(): Map<string, KnownFingerprint[]> {
     if (this.#byFile !== undefined) return this.#byFile;
     const byFile = new Map<string, KnownFingerprint[]>();
-    const rows = textOf(this.#path).matchAll(/^([0-9a-f]{64}) {2}(.+) {2}(\S+) ([0-9a-f]{64})$/gm);
+    const rows = linesIn(this.#path, /^([0-9a-f]{64}) {2}(.+) {2}(\S+) ([0-9a-f]{64})$/gm);
     for (const [, sha256 = '', file = '', name, value = ''] of rows) {
       const method = FINGERPRINT_METHODS.find((each) => each === name);
       if (method !== undefined) addTo(byFile, file, { file, sha256, fingerprint: { method, value } });
@@ -164,7 +169,7 @@ export class SeenAnswers {
   #read(): Map<string, string> {
     if (this.#groups !== undefined) return this.#groups;
     const groups = new Map<string, string>();
-    for (const [line, key = ''] of textOf(this.#path).matchAll(ANSWER_LINE)) keepLine(groups, key, line);
+    for (const [line, key = ''] of linesIn(this.#path, ANSWER_LINE)) keepLine(groups, key, line);
     this.#groups = groups;
     return groups;
   }

@@ -435,8 +435,10 @@ export class Parcel implements ActingConnection {
   async unlisted(): Promise<ReadonlyMap<string, string>> {
     const files = new Map<string, string>();
     for (const ending of ENDINGS) {
+      const own = this.#own.all(ending);
+      if (own.size === 0) continue;
       const contents = this.contents(ending);
-      for await (const [name, sha256] of withPauses(this.#own.all(ending))) {
+      for await (const [name, sha256] of withPauses(own)) {
         const standing = contents.has(name) ? contents.standingOf(name, sha256) : 'signed';
         const isListed = standing === 'signed' || (standing === 'listed' && !this.canSign);
         if (!isListed && contents.read(name).sha256 === sha256) files.set(name, sha256);
@@ -456,7 +458,7 @@ export class Parcel implements ActingConnection {
     const { signingKey } = this.#settings;
     // The signature comes first. A list without its signature would look like a foreign one.
     if (signingKey !== null) {
-      const signature = sign('sha256', Buffer.from(text), signingKey);
+      const signature = sign('sha256', text, signingKey);
       await this.#replace(signatureOf(name), signature);
     }
     await this.#replace(name, text);

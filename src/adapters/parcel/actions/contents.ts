@@ -27,7 +27,7 @@ const RENAMED = /^[^.].*\.wrap?(;\d+)?$/i;
 /** Blocks a folder without keys, and names the files that would be overlooked because of their names. */
 function fileFindings(parcel: Parcel, isForObjects: boolean): readonly Finding[] {
   const { folder } = parcel;
-  const renamed = namesIn(folder).filter((name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
+  const renamed = namesIn(folder, (name) => RENAMED.test(name) && !name.endsWith(KEY_FILE));
   const [first] = renamed;
   const files = renamed.length === 1 ? `${first} is` : `${first} and ${renamed.length - 1} more files are`;
   const overlooked = `${files} not read, because the names of key files end in ${KEY_FILE}; use a copy of the folder that has kept its long names`;

@@ -1,6 +1,6 @@
 /** A folder with many keys must neither fill the memory nor block the event loop. */
 import { generateKeyPairSync } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { newList, sha256Of } from '../../../../src/adapters/parcel/contents.ts';
@@ -53,6 +53,16 @@ test('the event loop turns while the folder is read', async () => {
   });
   expect(await parcel.readAgain()).toHaveLength(KEYS);
   expect(hasTurned).toBe(true);
+});
+
+test.each([
+  ['utf8', '\r'],
+  ['utf8', ' \r\n# geprüft\r\n'],
+  ['utf16le', '\r\n'],
+] as const)('a list that is read in several parts names all files in %s with %j', async (encoding, lineEnd) => {
+  const path = join(folder, readdirSync(folder).find((name) => name.startsWith('list-')) ?? '');
+  writeFileSync(path, `\ufeff${readFileSync(path, 'utf8').trimEnd().replaceAll('\n', lineEnd)}`, encoding);
+  expect((await parcel.readAgain()).map(({ problem }) => problem)).toEqual(Array(KEYS).fill(null));
 });
 
 test('keys share their attributes, and a second reading keeps the entries of unchanged files only', async () => {
