@@ -32,15 +32,10 @@ export function keyProblem(key: KeyObject, curves = APPROVAL_CURVES): string | n
   return `its type is ${type ?? 'unknown'}, but only RSA and EC ${names} can be used`;
 }
 
-export function isSignatureOf(
-  text: string | Uint8Array,
-  signature: Uint8Array,
-  key: KeyObject,
-  curves?: Curves,
-): boolean {
+export function isSignatureOf(text: string, signature: Uint8Array, key: KeyObject, curves?: Curves): boolean {
   if (keyProblem(key, curves) !== null) return false;
   try {
-    return verify('sha256', typeof text === 'string' ? Buffer.from(text, 'ascii') : text, key, signature);
+    return verify('sha256', Buffer.from(text, 'ascii'), key, signature);
   } catch {
     // For bytes that are not a signature of this kind, OpenSSL sometimes throws and sometimes returns false. Both mean
     // that the signature is invalid.

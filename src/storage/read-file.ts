@@ -63,6 +63,22 @@ export function readRegularFile(path: string, maxBytes: number = MAX_BYTES): Buf
   }
 }
 
+/** Like `readRegularFile`, for a file that the memory should not hold at once. Each block overwrites the last one. */
+export function* blocksOfFile(path: string, maxBytes: number = Number.POSITIVE_INFINITY): Iterable<Buffer> {
+  const { fd } = openWithSize(path);
+  try {
+    const block = Buffer.alloc(BLOCK_BYTES);
+    for (let total = 0; total <= maxBytes; ) {
+      const length = readSync(fd, block, 0, block.length, null);
+      if (length === 0) return;
+      total += length;
+      yield block.subarray(0, length);
+    }
+  } finally {
+    closeSync(fd);
+  }
+}
+
 /** Like `readRegularFile`, for one of thousands of small files in UTF-8. Returns null if there is no such file. */
 export function textIfThere(path: string): string | null {
   const stats = statSync(path, { throwIfNoEntry: false });

@@ -1,7 +1,8 @@
 /** The two sites of a handover. London calls the folder `target`, so that it stands where a connected HSM would. */
 import { cpSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { newList, RECEIPT, sha256Of, signatureOf } from '../../src/adapters/parcel/contents.ts';
+import { newList, RECEIPT, sha256Of } from '../../src/adapters/parcel/contents.ts';
+import { signatureOf } from '../../src/adapters/parcel/list-signature.ts';
 import { screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';

@@ -7,19 +7,18 @@ import { contentLines, formsBeforeConversion } from '../../encoding/text-form.ts
 import { signatureBytes } from '../../keys/signing-key.ts';
 import { declaredEncoding, textFrom } from '../../storage/read-file.ts';
 
-const PART_BYTES = 32 * 1024;
-
-/** Yields a long text in parts of whole lines, so that the memory never holds all of it. */
-export function* partsOf(bytes: Uint8Array): Iterable<string> {
-  const decoder = new TextDecoder(declaredEncoding(bytes));
+/** Decodes the blocks of a long text, and yields it in parts of whole lines. */
+export function* partsOf(blocks: Iterable<Uint8Array>): Iterable<string> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
   let rest = '';
-  for (let start = 0; start < bytes.length; start += PART_BYTES) {
-    const text = decoder.decode(bytes.subarray(start, start + PART_BYTES), { stream: true });
+  for (const block of blocks) {
+    decoder ??= new TextDecoder(declaredEncoding(block));
+    const text = decoder.decode(block, { stream: true });
     const end = text.lastIndexOf('\n') + 1;
     if (end > 0) yield rest + text.slice(0, end);
     rest = end > 0 ? text.slice(end) : rest + text;
   }
-  yield rest + decoder.decode();
+  yield rest + (decoder?.decode() ?? '');
 }
 
 /** Returns a list, a receipt or a question as keyferry wrote it. */
@@ -30,17 +29,6 @@ export const linesAsWritten = (text: string): string =>
     // A field with an empty value was written with a space after its colon.
     .map((line) => (line.endsWith(':') ? `${line} \n` : `${line}\n`))
     .join('');
-
-/**
- * Yields the texts that somebody may have signed for a list, one at a time, because each can have 64 MB. People can
- * sign a list with openssl, also after its line ends have changed.
- */
-export function* signedForms(bytes: Buffer): Iterable<string | Buffer> {
-  yield bytes;
-  const text = textAsWritten(bytes);
-  yield text;
-  yield text.replaceAll('\n', '\r\n');
-}
 
 /** Returns the signatures that a file may stand for. Only the verification can tell which one is right. */
 export const signatureForms = (file: Uint8Array): readonly Uint8Array[] =>

@@ -7,10 +7,10 @@ import { hash, type KeyObject } from 'node:crypto';
 import { type Dir, opendirSync } from 'node:fs';
 import { join } from 'node:path';
 import { onlyCopy } from '../../keys/compact-record.ts';
-import { EVIDENCE_CURVES, isSignatureOf, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
-import { readNamedFile, readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
-import { linesAsWritten, partsOf, signatureForms, signedForms, textAsWritten } from './carried-files.ts';
+import { blocksOfFile, readNamedFile, unreadableFile } from '../../storage/read-file.ts';
+import { linesAsWritten, partsOf, textAsWritten } from './carried-files.ts';
 import { keyFileAsWritten } from './key-file.ts';
+import { ListSignature } from './list-signature.ts';
 import { OBJECT_FILE, objectFileAsWritten } from './object-file.ts';
 
 export const KEY_FILE = '.wrap';
@@ -38,9 +38,12 @@ export const sha256Of = (bytes: string | Uint8Array): string => hash('sha256', b
  */
 export type Standing = 'signed' | 'listed' | 'changed' | 'unlisted';
 
+/** One character for each byte needs half the memory of hex. */
+const packedDigest = (sha256: string): string => Buffer.from(sha256, 'hex').toString('latin1');
+
 interface List {
   readonly isSigned: boolean;
-  /** Maps names to SHA-256. */
+  /** Maps each name to its `packedDigest`. */
   readonly files: ReadonlyMap<string, string>;
 }
 
@@ -75,7 +78,8 @@ export class Contents {
    */
   read(name: string): { readonly bytes: Buffer; readonly sha256: string } {
     const bytes = readNamedFile(join(this.folder, name));
-    const isListed = (sha256: string): boolean => this.#lists.some(({ files }) => files.get(name) === sha256);
+    const isListed = (sha256: string): boolean =>
+      this.#lists.some(({ files }) => files.get(name) === packedDigest(sha256));
     const written = sha256Of(asWritten(name, bytes));
     const present = sha256Of(bytes);
     return { bytes, sha256: isListed(present) && !isListed(written) ? present : written };
@@ -83,7 +87,7 @@ export class Contents {
 
   standingOf(name: string, sha256: string): Standing {
     const naming = this.#lists.filter(({ files }) => files.has(name));
-    const fitting = naming.filter(({ files }) => files.get(name) === sha256);
+    const fitting = naming.filter(({ files }) => files.get(name) === packedDigest(sha256));
     if (fitting.some(({ isSigned }) => isSigned)) return 'signed';
     if (fitting.length > 0) return 'listed';
     return naming.length > 0 ? 'changed' : 'unlisted';
@@ -122,34 +126,21 @@ export function namesIn(folder: string, isWanted: (name: string) => boolean): re
 }
 
 function readList(path: string, ending: Ending, signers: readonly KeyObject[]): List {
-  const bytes = readNamedFile(path, 'The list', MAX_LIST_BYTES);
+  const signature = new ListSignature(path, signers);
   const files = new Map<string, string>();
-  // A text that was cut out of the list would keep the whole list in memory.
-  for (const part of partsOf(bytes))
-    for (const [, sha256 = '', name = ''] of linesAsWritten(part).matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
-      if (hasEnding(name, ending)) files.set(onlyCopy(name), onlyCopy(sha256));
-  return {
-    isSigned: files.size > 0 && signers.length > 0 && isSignedBy(path, signedForms(bytes), signers),
-    files,
-  };
-}
-
-/** Throws `file-unreadable` if the signature exists and cannot be read. */
-function isSignedBy(path: string, forms: Iterable<string | Buffer>, signers: readonly KeyObject[]): boolean {
-  let signatures: readonly Uint8Array[];
   try {
-    signatures = signatureForms(readRegularFile(signatureOf(path), MAX_SIGNATURE_BYTES));
+    for (const part of partsOf(signature.watch(blocksOfFile(path, MAX_LIST_BYTES)))) {
+      const text = linesAsWritten(part);
+      signature.addLines(text);
+      // A text that was cut out of the list would keep its whole part in memory.
+      for (const [, sha256 = '', name = ''] of text.matchAll(/^([0-9a-f]{64}) [ *]([a-z0-9.-]+)$/gm))
+        if (hasEnding(name, ending)) files.set(onlyCopy(name), packedDigest(sha256));
+    }
   } catch (cause) {
-    if (systemReason(cause) === 'ENOENT') return false;
-    throw unreadableFile(signatureOf(path), 'The signature', cause);
+    throw unreadableFile(path, 'The list', cause);
   }
-  for (const text of forms)
-    if (signatures.some((signature) => signers.some((key) => isSignatureOf(text, signature, key, EVIDENCE_CURVES))))
-      return true;
-  return false;
+  return { isSigned: files.size > 0 && signature.isValid(), files };
 }
-
-export const signatureOf = (list: string): string => list.replace(/txt$/, 'sig');
 
 /**
  * The text is in the format of `sha256sum`. The name follows from the text, so a repeated call writes the same file.

@@ -7,13 +7,13 @@
  *   receipts with valid signatures.
  */
 
-import { appendFileSync, readFileSync } from 'node:fs';
+import { appendFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { fileExists } from '../../storage/read-file.ts';
+import { blocksOfFile, fileExists } from '../../storage/read-file.ts';
 import { createPrivateFile, fileError } from '../../storage/write-file.ts';
 import { partsOf } from './carried-files.ts';
 import type { Ending } from './contents.ts';
@@ -30,14 +30,10 @@ async function append(path: string, lines: readonly string[]): Promise<void> {
 }
 
 function* linesIn(path: string, pattern: RegExp): Iterable<RegExpExecArray> {
-  for (const part of partsOf(bytesOf(path))) yield* part.matchAll(pattern);
-}
-
-function bytesOf(path: string): Buffer {
   try {
-    return readFileSync(path);
+    for (const part of partsOf(blocksOfFile(path))) yield* part.matchAll(pattern);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return Buffer.alloc(0);
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     throw fileError(error, `${path} cannot be read`);
   }
 }

@@ -31,19 +31,10 @@ import {
   unreadableFile,
 } from '../../storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
-import {
-  Contents,
-  ENDINGS,
-  type Ending,
-  KEY_FILE,
-  newList,
-  RECEIPT,
-  sha256Of,
-  signatureOf,
-  withPauses,
-} from './contents.ts';
+import { Contents, ENDINGS, type Ending, KEY_FILE, newList, RECEIPT, sha256Of, withPauses } from './contents.ts';
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
+import { signatureOf } from './list-signature.ts';
 import { KnownFingerprints, OwnFiles, SeenAnswers } from './own-files.ts';
 import { PackedObjects } from './packed-objects.ts';
 import { isBackupReadme, README_FILE } from './readme.ts';

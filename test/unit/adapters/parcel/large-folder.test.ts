@@ -1,5 +1,5 @@
 /** A folder with many keys must neither fill the memory nor block the event loop. */
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -10,8 +10,8 @@ import { labelHex } from '../../../../src/keys/key-record.ts';
 import { spkiSha256 } from '../../../../src/keys/public-key.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
-const KEYS = 450;
-const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+const KEYS = 900;
+const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 let folder: string;
 let parcel: Parcel;
 
@@ -59,10 +59,16 @@ test.each([
   ['utf8', '\r'],
   ['utf8', ' \r\n# geprüft\r\n'],
   ['utf16le', '\r\n'],
-] as const)('a list that is read in several parts names all files in %s with %j', async (encoding, lineEnd) => {
+] as const)('a list of several blocks keeps its files and its signature in %s with %j', async (encoding, lineEnd) => {
   const path = join(folder, readdirSync(folder).find((name) => name.startsWith('list-')) ?? '');
+  writeFileSync(path.replace(/txt$/, 'sig'), sign('sha256', readFileSync(path), privateKey));
+  const signed = new Parcel({ name: 'parcel', folder, signers: [publicKey], signingKey: null, home: parcel.home });
+  const problems = async () => (await signed.readAgain()).map(({ problem }) => problem);
   writeFileSync(path, `\ufeff${readFileSync(path, 'utf8').trimEnd().replaceAll('\n', lineEnd)}`, encoding);
-  expect((await parcel.readAgain()).map(({ problem }) => problem)).toEqual(Array(KEYS).fill(null));
+  expect(await problems()).toEqual(Array(KEYS).fill(null));
+
+  writeFileSync(path, `${lineEnd}${sha256Of('')}  added.receipt.txt`, { encoding, flag: 'a' });
+  expect(await problems()).toEqual(Array(KEYS).fill(expect.stringContaining('in no list with the signature')));
 });
 
 test('keys share their attributes, and a second reading keeps the entries of unchanged files only', async () => {
