@@ -168,7 +168,7 @@ async function keyCandidates(
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
-  const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress });
+  const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress, pin });
   const device = devices.get(over.from)?.settings.name ?? over.from;
   const listed =
     list &&

@@ -1,4 +1,5 @@
 /** A pin holds a new plan to the promises of a saved one. pinned-items.ts creates it. */
+import type { KeyRecord } from '../../keys/key-record.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 
 export interface Pin {
@@ -9,6 +10,8 @@ export interface Pin {
   objection(item: PlanItem): Pick<PlanItem, 'action' | 'reason' | 'causes'> | null;
   /** True if the saved plan has promised this key under its old id. */
   keepsId(item: Pick<PlanItem, 'key'>): boolean;
+  /** For one reading of the device: replaces each record by an equal saved one, so that the memory has it once. */
+  sharedRecords(): (record: KeyRecord) => KeyRecord;
   /** Returns the promised items of which a new plan has nothing under the same name. */
   missingFrom(items: readonly PlanItem[]): readonly PlanItem[];
   /** Frees the memory. The other functions throw afterwards. */

@@ -1,5 +1,6 @@
 /** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
-import { locatorName } from '../../keys/key-record.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { type KeyRecord, locatorDigest, locatorName } from '../../keys/key-record.ts';
 import { SKIP_REASONS } from '../../plan-model/causes.ts';
 import { newNameInWords } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
@@ -37,6 +38,7 @@ export function pinOf(stage: SavedStage, steps: readonly Step[]): Pin {
     mayExpose: mayExpose(stage),
     objection: (item) => objectionTo(item, held.savedItems, steps),
     keepsId: ({ key }) => hasOldId(held.savedItems, key),
+    sharedRecords: () => sharedRecords(held.savedItems),
     missingFrom: (present) => missingItems(held.savedItems, present),
     release: () => releaseField(held, 'savedItems'),
   };
@@ -45,6 +47,17 @@ export function pinOf(stage: SavedStage, steps: readonly Step[]): Pin {
 function savedItemsOf(stage: SavedStage): SavedItems {
   const all = stage.plan.items;
   return { all, promised: new Set(promisedItems(stage)), byKey: new Map(all.map((item) => [item.key, item])) };
+}
+
+function sharedRecords({ byKey }: SavedItems): (record: KeyRecord) => KeyRecord {
+  // Two equal keys must not become one object.
+  const taken = new Set<KeyRecord>();
+  return (record) => {
+    const saved = byKey.get(locatorDigest(record.locator))?.source;
+    if (saved?.kind !== 'key' || taken.has(saved.record) || !isDeepStrictEqual(saved.record, record)) return record;
+    taken.add(saved.record);
+    return saved.record;
+  };
 }
 
 function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {

@@ -23,6 +23,7 @@ import type { PlannedKey } from '../../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../../playbook/model.ts';
 import { expandPath } from '../../playbook/source-tree.ts';
+import type { Pin } from '../saved/pin.ts';
 import { templateValue } from '../steps/preview-arguments.ts';
 import { arrivalDevices, commonFingerprints } from '../steps/routes.ts';
 
@@ -78,6 +79,7 @@ export interface SourceKey {
 }
 
 export interface SourceKeysOptions {
+  readonly pin?: Pin | undefined;
   readonly playbook: Playbook;
   readonly devices: ReadonlyMap<string, BoundDevice>;
   readonly inputs: Readonly<Record<string, unknown>>;
@@ -118,10 +120,12 @@ async function readKeys(
   const { inputs } = options;
   const records: KeyRecord[] = [];
   const unclear = new Set<KeyRecord>();
+  const share = options.pin?.sharedRecords();
   for await (const batch of source.device.inventory(query)) {
     for (const object of batch) {
       if (over.isObjects && !isObjectClass(object.class)) continue;
-      const record = compactRecord(object);
+      const compact = compactRecord(object);
+      const record = share?.(compact) ?? compact;
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);
     }
