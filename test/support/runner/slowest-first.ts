@@ -13,6 +13,8 @@ const SLOWEST = [
     'recovery/crashes',
     'cli/package',
     'manual/commands',
+    // This file is slow only at full size.
+    'property/odd-devices',
     'secrets',
     'integration/several-computers/workers',
     'integration/several-computers/sick-workers',
