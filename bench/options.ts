@@ -20,7 +20,7 @@ export const usage = (
   --json          one line of JSON on stdout
   --quick         small counts, for CI: says that everything works, not how fast it is
   --keys N        keys of rsa-oaep-simulators (default 4000), of data-keys (2000) and of the cases for memory (100000)
-  --baseline DIR  a built checkout of the commit 853354b1, which five-keys compares with; for data-keys, of 0.5.0
+  --baseline DIR  a built checkout of 0.5.0 for earlier-release and data-keys, or of the commit 853354b1 for five-keys
   --only CASE     only this case (repeatable); kms-quota and the cases for memory and for calls run only like this
 
 The cases:
