@@ -2,7 +2,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
-import { Job, type JobCommand, type JobSetup, type Sample } from './metered-job.ts';
+import { Job, type JobCommand, type Sample } from './metered-job.ts';
 import { meteredModule } from './metered-module.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 
@@ -18,20 +18,16 @@ const COMMANDS: readonly (JobCommand & { readonly name: string; readonly goal: n
 /** One login for each token. */
 const LOGINS = 2;
 
-interface Options extends Omit<CaseOptions, 'rounds'>, Pick<JobSetup, 'nodeOptions'> {
+interface Options extends Omit<CaseOptions, 'rounds'> {
   /** Delays every call, so that a command outlasts the 30 seconds for which the adapter keeps what it has read. */
   readonly delayMs?: number;
 }
 
-async function samplesOf(
-  keys: number,
-  module: string,
-  { dir, nodeOptions, delayMs = 0 }: Options,
-): Promise<readonly Sample[]> {
+async function samplesOf(keys: number, module: string, { dir, delayMs = 0 }: Options): Promise<readonly Sample[]> {
   const template = mkdtempSync(join(dir, 'calls-'));
   makeSoftHsmTokens(template, keys);
   // With more sessions, the timing would decide how many of them are opened.
-  const job = new Job(dir, { module, tokens: join(template, 'tokens'), sessions: 1, nodeOptions }, delayMs);
+  const job = new Job(dir, { module, tokens: join(template, 'tokens'), sessions: 1 }, delayMs);
   const samples: Sample[] = [];
   for (const command of COMMANDS) samples.push(await job.measure(command));
   job.remove();

@@ -1,7 +1,9 @@
 /** A folder with a migration between two SoftHSM tokens of its own. It times commands, and counts their calls. */
+
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { createLockFolder } from '../test/support/runner/lock-folder.ts';
 import { median, round } from './case.ts';
 import { inPackage } from './compile.ts';
 import { type MeterReading, meterSettings, readMeter } from './metered-module.ts';
@@ -23,7 +25,6 @@ export interface JobSetup {
   readonly sessions?: number;
   /** Default: the command of this checkout. */
   readonly main?: string;
-  readonly nodeOptions?: readonly string[] | undefined;
 }
 
 export class Job {
@@ -33,7 +34,7 @@ export class Job {
   readonly #env: NodeJS.ProcessEnv;
 
   constructor(parent: string, setup: JobSetup, delayMs: number) {
-    const { module, tokens, sessions, main = inPackage('dist/main.js'), nodeOptions = [] } = setup;
+    const { module, tokens, sessions, main = inPackage('dist/main.js') } = setup;
     const dir = mkdtempSync(join(parent, 'job-'));
     const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
     const device = (token: string): object => ({
@@ -49,10 +50,12 @@ export class Job {
     write('devices.yaml', JSON.stringify({ devices: { source: device('source'), target: device('target') } }));
     write('migration.yaml', JSON.stringify({ keyferry: 1, migration: 'bench', from: 'source', to: 'target' }));
     this.#dir = dir;
-    this.#command = [process.execPath, ...nodeOptions, main];
+    this.#command = [process.execPath, main];
     this.#stopwatch = new Stopwatch(dirname(module));
     const meter = meterSettings(join(dir, 'calls'), delayMs);
-    this.#env = { ...process.env, ...meter, BENCH_PIN, HOME: dir, SOFTHSM2_CONF: join(dir, 'softhsm2.conf') };
+    // A command that sees another job claim its keys reads its devices again.
+    const locks = createLockFolder(dir);
+    this.#env = { ...process.env, ...meter, ...locks, BENCH_PIN, HOME: dir, SOFTHSM2_CONF: join(dir, 'softhsm2.conf') };
   }
 
   /** Rejects unless the command ends with exit code 0. */

@@ -81,8 +81,10 @@ export async function earlierReleaseCases(
     const ratios: number[] = [];
     for (let number = 1; number <= rounds; number += 1) {
       progress(`${name}: round ${number} of ${rounds}, ${keys} keys`);
-      const earlier = await secondsOf(baseline, delayMs);
-      ratios.push((await secondsOf(inPackage('dist/main.js'), delayMs)) / earlier);
+      // The two take turns in beginning, so that a machine that slows down favours neither.
+      const before = number % 2 === 1 ? await secondsOf(baseline, delayMs) : null;
+      const own = await secondsOf(inPackage('dist/main.js'), delayMs);
+      ratios.push(own / (before ?? (await secondsOf(baseline, delayMs))));
     }
     const detail = { keys, delayMs, ratios: ratios.map((ratio) => round(ratio, 2)) };
     results.push(caseResult({ ...common, name, ratio: median(ratios), detail }));

@@ -2,14 +2,18 @@
  * `npm run bench`: measures speed and memory, as ratios where that is possible. Results go to stdout, progress goes to
  * stderr. Each case has a process group of its own, which is ended if the case takes too long.
  */
+
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { createLockFolder } from '../test/support/runner/lock-folder.ts';
 import { type CaseResult, round } from './case.ts';
 import type { CaseRequest } from './case-main.ts';
 import { CASES } from './cases.ts';
+import { inPackage } from './compile.ts';
 import { type BenchOptions, readOptions, usage } from './options.ts';
 import { jsonReport, tableReport } from './report.ts';
 
@@ -25,12 +29,20 @@ const progress = (text: string): void => void process.stderr.write(`${text}\n`);
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => interruption.abort());
 
+/** The claims of unrelated runs would slow a case down, and its own killed runs would leave claims behind. */
+function ownLockFolder({ name, inMemory }: CaseRequest): NodeJS.ProcessEnv {
+  // This case claims nothing, and its empty program must load nothing.
+  if (name === 'start-up') return {};
+  const redirection = pathToFileURL(inPackage('test/support/runner/own-lock-folder.mjs'));
+  return { ...createLockFolder(inMemory), NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import=${redirection}` };
+}
+
 /** Returns null if the case has failed, was interrupted or has passed its time limit. */
 async function runCase(request: CaseRequest): Promise<readonly CaseResult[] | null> {
   const child = fork(new URL('./case-main.js', import.meta.url), [JSON.stringify(request)], {
     detached: true,
     // Node.js 20 reads these certificates at every start, which can take longer than all the rest of the start.
-    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
+    env: { ...process.env, ...ownLockFolder(request), NODE_EXTRA_CA_CERTS: undefined },
     stdio: ['ignore', 2, 2, 'ipc'],
   });
   const endGroup = (): void => {

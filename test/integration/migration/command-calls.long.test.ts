@@ -5,9 +5,7 @@ import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 test('each command logs in once to each token, and needs a fixed number of calls for each key', async () => {
   const dir = folderOfTest();
-  // The claims of other tests would make keyferry read the devices again.
-  const nodeOptions = ['--import', new URL('../../support/cli/other-computer.mjs', import.meta.url).href];
-  const results = await commandCallsCases({ dir, keys: 5, nodeOptions, progress: () => undefined });
+  const results = await commandCallsCases({ dir, keys: 5, progress: () => undefined });
   // On a busy machine, a command can need a single call more or less. A call for each key adds a whole one.
   expect(Object.fromEntries(results.map(({ name, ratio }) => [name, Math.round(Number(ratio))]))).toEqual({
     ...{ 'calls-run': 10, 'logins-run': 2 },
