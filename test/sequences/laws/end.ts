@@ -16,11 +16,13 @@ export const CHECK = ['check', '--items', '--json'];
 /** A check that has refused to work has no items. */
 export const itemsOf = ({ json }: Said): readonly Item[] => (json as Partial<CheckDocument>).items ?? [];
 
-function describeKey({ truth }: Referee, device: string, key: DeviceKey): string {
+function describeKey({ fixture, truth }: Referee, device: string, key: DeviceKey): string {
   const original = truth.source.find(({ material }) => material === key.material);
   const facts = [original === undefined ? 'a successor' : `a copy of ${original.label}`, ...key.uses];
   if (key.isExportable) facts.push('exportable');
-  if (key.isCertified) facts.push('certified');
+  // The input also applies to the escrow device, so only the copies that are older than the input have certificates.
+  const mayLackCertificate = device === 'spare' && fixture.history.papers.otherInputs.has('without_certificates');
+  if (key.isCertified && !mayLackCertificate) facts.push('certified');
   if (key.expiresAt !== undefined) facts.push('expiring');
   return `The ${device} has ${key.label} (${facts.join(', ')}).`;
 }
