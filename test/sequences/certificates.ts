@@ -48,12 +48,14 @@ export const isCertifiedByFile = (fixture: Fixture, publicKey: KeyObject | null)
 export function certify(fixture: Fixture, device: Device, pairs: readonly string[] = ['fixed-ec']): void {
   removeCertificates(fixture);
   // The versions of a key in Vault have one label.
-  for (const [index, { label, publicKey }] of fixture.read(device).keys.entries())
-    if (publicKey !== null && pairs.includes(originOf(label)))
-      fixture.write(
-        `certificates/${label}-${index}.pem`,
-        certificateFor(label, publicKey, requestOf(fixture, publicKey)),
-      );
+  for (const [index, { label, publicKey }] of fixture.read(device).keys.entries()) {
+    if (publicKey === null) continue;
+    const request = requestOf(fixture, publicKey);
+    // A second migration replaces `ec` too, unless the first one has left it exportable.
+    const isReplaced = originOf(label) === 'ec' && request !== undefined;
+    if (isReplaced || pairs.includes(originOf(label)))
+      fixture.write(`certificates/${label}-${index}.pem`, certificateFor(label, publicKey, request));
+  }
 }
 
 function requestOf(fixture: Fixture, publicKey: KeyObject): RequestInfo | undefined {
