@@ -1,5 +1,5 @@
 /** Finds the listed files of a device that no key has decrypted yet. Only their rows say which key they are under. */
-import { FINISHED } from '../device/built-in/file-record.ts';
+import { FINISHED, type FileReading } from '../device/built-in/file-record.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -37,11 +37,21 @@ function listedOn(serial: string, ledger: Ledger): Iterable<UnconvertedFile> {
 }
 
 async function wasDecrypted({ path, manifest }: ListedFile, context: OwnedContext): Promise<boolean> {
-  const { ledger, owner, readers = [] } = context;
+  const { owner, readers = [] } = context;
   const seen = await owner.observe(path);
-  // People can delete a record after the cut-over.
-  if (seen.latest === null) return ledger.files.placeOf(path) === 'in-place';
+  if (seen.latest === null) return await isUnchangedSinceCutOver(seen, context);
   const state = await owner.stateOf(seen, { manifest, devices: new Map([...readers, ...context.devices]) });
   if (state.objection !== null) return false;
   return !seen.isThere || seen.isOriginal || Object.hasOwn(FINISHED, state.name);
+}
+
+/** People can delete a record after the cut-over, and an application can then write the file with any key. */
+async function isUnchangedSinceCutOver(
+  { path, isThere }: FileReading,
+  { ledger, owner }: OwnedContext,
+): Promise<boolean> {
+  if (ledger.files.placeOf(path) !== 'in-place') return false;
+  if (!isThere) return true;
+  const digest = await owner.digestOf(path);
+  return digest !== null && ledger.files.resultsInPlace().has(digest);
 }

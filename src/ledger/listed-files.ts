@@ -179,7 +179,7 @@ export class ListedFiles {
   /** Says what runs have done with the files of this old device. A cut-over that was rolled back does not count. */
   historyOf(serial: string): Pick<FileHistory, 'cutOverFrom' | 'resultsInPlace' | 'wasListedAs'> {
     return {
-      resultsInPlace: () => this.#resultsInPlace(),
+      resultsInPlace: () => this.resultsInPlace(),
       wasListedAs: (path, cells) => this.wasListedAs(path, cells),
       cutOverFrom: (path, key) => {
         const result = this.#resultKeys.get(path);
@@ -190,7 +190,7 @@ export class ListedFiles {
     };
   }
 
-  #resultsInPlace(): ReadonlyMap<string, PlacedResult> {
+  resultsInPlace(): ReadonlyMap<string, PlacedResult> {
     if (this.#byDigest !== undefined) return this.#byDigest;
     this.#byDigest = new Map();
     for (const [path, result] of this.#cutOvers)

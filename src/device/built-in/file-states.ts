@@ -22,6 +22,8 @@ export interface FileStates {
 
   recordOf(path: string): ReencryptionRecord | null;
   observe(path: string): Promise<FileReading>;
+  /** Returns the SHA-256 of the file in hex, or null if there is no such file or if it is being written. */
+  digestOf(path: string): Promise<string | null>;
   stateOf(file: FileReading, question: StateQuestion): Promise<FileState>;
   /** Returns null only if the new key, as it is on its device, reads the result that waits or is in place. */
   whyUnreadable(file: FileReading, devices: OpenDevices, sha256?: string): Promise<string | null>;

@@ -129,6 +129,20 @@ test('a row with a wrong key stops only the destruction of another wave, until i
   expect(readByNewKey(fixture)).toEqual(['a.bin']);
 });
 
+test('a file without its record keeps the other old keys once it has been written again', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 2, { isExportable: false });
+  fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
+  fixture.describe(LISTED);
+  await fixture.migrate(0, ...ALL);
+  rmSync(join(fixture.dir, 'data/a.bin.reencrypted.json'));
+  expect(await fixture.json(5, 'check')).toMatchObject({ open: 1 });
+  encryptFile(fixture, 'a.bin', 'archive-0002');
+  expect(await fixture.json(5, 'check')).toMatchObject({ open: 2, counts: { 'untried-data': 1 } });
+  fixture.write(MANIFEST, HEADING);
+  await fixture.migrate(0, ...ALL);
+});
+
 const readByNewKey = (fixture: MigrationFixture): string[] =>
   filesReadBy(fixture, materialsOn(fixture, 'target').get(OLD_KEY), `${MANIFEST}.new`);
 

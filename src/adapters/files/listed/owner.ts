@@ -11,6 +11,7 @@ import { manifestFiles } from '../source-files.ts';
 import { objectionTo } from './corrected-row.ts';
 import { isBehind } from './current-rows.ts';
 import { formOf } from './file-form.ts';
+import { FoundFile } from './found-file.ts';
 import { ManifestIndex } from './manifest-rows.ts';
 import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
 import { type KnownMarks, whyUnreadable } from './result-proof.ts';
@@ -74,6 +75,10 @@ export class ListedFileOwner implements FileStates {
     const known = this.#file(path);
     known.reading ??= await readListedFile(path, known.record);
     return known.reading;
+  }
+
+  digestOf(path: string): Promise<string | null> {
+    return new FoundFile(path).digest();
   }
 
   async stateOf(file: FileReading, question: StateQuestion): Promise<FileState> {
