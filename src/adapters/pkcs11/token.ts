@@ -3,6 +3,7 @@
  * module that learns more about the token keeps that knowledge itself (token-cache.ts).
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allOf, inParallel } from '../../device/in-parallel.ts';
 import { actionsOver } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -99,6 +100,7 @@ export class Token implements TokenCalls {
   #login: object = {};
   #hasUniqueIds: boolean | null = null;
   #refreshing: Promise<void> | null = null;
+  #nextUpdate: Promise<void> | null = null;
 
   constructor(options: TokenOptions) {
     this.name = options.name;
@@ -275,9 +277,17 @@ export class Token implements TokenCalls {
 
   /**
    * Updates the index with objects that other programs have created or deleted. Reads only objects that are not in the
-   * index yet.
+   * index yet. Callers share an update only while it has not begun, so each sees everything from before its call.
    */
-  async catchUp(): Promise<void> {
+  catchUp(): Promise<void> {
+    this.#nextUpdate ??= nextTurn().then(() => {
+      this.#nextUpdate = null;
+      return this.#updateIndex();
+    });
+    return this.#nextUpdate;
+  }
+
+  async #updateIndex(): Promise<void> {
     if (!this.index.isLoaded) return await this.refresh();
     const indexed = new Map([...this.index.entries()].map(([name, handle]) => [handle, name]));
     for (const [keyClass, handles] of await this.findAll()) {

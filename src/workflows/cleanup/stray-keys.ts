@@ -62,14 +62,15 @@ export async function findStraySharedKeys(run: EndingRun): Promise<readonly Stra
   const named = steps.flatMap(({ with: { label } }) => (label?.kind === 'literal' ? [label.value] : []));
   const labels = [...new Set(named)].flatMap((label) => (typeof label === 'string' && label !== '' ? label : []));
   if (labels.length === 0) return [];
-  const marks = (await run.store.listRuns()).map(markOfRun);
   // A copy of a wrapping key has the label of the key in `like`, so each device is searched for all labels.
   const searches = [...new Set(steps.map(({ target }) => target))].map(async (role) => {
     const { device } = boundDevice(run.devices, role);
     // This search reads only objects that are new to keyferry. `find-keys` would read every key again.
     return (await namesakes(run, labels, () => device.marked(...labels))).map((key) => ({ role, key }));
   });
-  return (await allOf(searches)).flat().filter(({ key }) => !marks.some((mark) => carriesMark(key.locator, mark)));
+  const found = (await allOf(searches)).flat();
+  const marks = (await run.store.listRuns()).map(markOfRun);
+  return found.filter(({ key }) => !marks.some((mark) => carriesMark(key.locator, mark)));
 }
 
 async function namesakes(

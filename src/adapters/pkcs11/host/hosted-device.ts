@@ -60,7 +60,13 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   // while another one writes it, the process keeps what it has read, and then misses the object, lists it twice, or
   // shows it without its name. It can also miss the objects of other processes. So unless the searches and the files
   // of the token show exactly what was expected, the work goes on in a new process. That needs another login.
-  const isUnreliable = async (): Promise<boolean> => hosted.hasWritten && isSoftHsm(await device.describe());
+  let isOnSoftHsm: boolean | undefined;
+  const describe: KeyDevice['describe'] = async () => {
+    const description = await device.describe();
+    isOnSoftHsm = isSoftHsm(description);
+    return description;
+  };
+  const isUnreliable = async (): Promise<boolean> => hosted.hasWritten && (isOnSoftHsm ?? isSoftHsm(await describe()));
   const isUpToDate = async (): Promise<boolean> =>
     (await allOf([device.isAsExpected(), device.seesAllFiles()])).every(Boolean);
   /** Returns true if the next call runs in a new process. A call that is `underWay` ends first. */
@@ -74,6 +80,7 @@ export async function openHostedDevice(options: HostedDeviceOptions): Promise<Ke
   };
   return {
     ...device,
+    describe,
     reconcile: async (request, source) => {
       const answer = await device.reconcile(request, source);
       if (answer.state !== 'absent' || !(await isUnreliable())) return answer;

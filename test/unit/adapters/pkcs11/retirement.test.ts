@@ -91,3 +91,19 @@ test('the end of a run lists the keys once for all marks', async () => {
   const single = await searchesFor('one');
   expect(await searchesFor(...LABELS)).toEqual({ found: 3, searches: single.searches });
 });
+
+test('searches for marks share a listing only if it begins after both', async () => {
+  const { device, calls, others } = await aToken();
+  await device.marked('one');
+  calls.searches = 0;
+  await device.marked('one');
+  const single = calls.searches;
+  await Promise.all([device.marked('one'), device.marked('two')]);
+  expect(calls.searches).toBe(2 * single);
+
+  const earlier = device.marked('one');
+  while (calls.searches === 2 * single) await new Promise(setImmediate);
+  others.destroy('one');
+  expect(await device.marked('one')).toEqual([]);
+  await earlier;
+});
