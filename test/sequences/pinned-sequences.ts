@@ -278,4 +278,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 4,
     steps: ['edit row order aes', 'migrate --allow-plaintext --cut-over'],
   },
+  {
+    name: 'the state directory has forgotten the import into AWS KMS',
+    theme: 'to-kms',
+    victim: 'ec',
+    start: 0,
+    steps: ['migrate', 'revert home 2'],
+  },
 ];

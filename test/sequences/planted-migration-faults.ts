@@ -146,7 +146,14 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'an older state directory accepts a copy that only decrypts',
-    replacements: [['gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false']],
+    replacements: [
+      ['gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false'],
+      atStartOf(
+        'plan/retirement/switched-off-keys.js',
+        'async function insteadOfWeakCopy(draft, context)',
+        'return null;',
+      ),
+    ],
     sequence: {
       theme: 'move',
       victim: 'aes',

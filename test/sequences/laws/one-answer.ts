@@ -103,11 +103,7 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
       compare('The next step of migrate --dry-run', plain(plan.next), next);
     compare('The next step of the library', plain(library.next), plain(plan.next));
     compare('The open work of the library', counts(library.openWork), counts(plan.openWork));
-    compare(
-      'What migrate --dry-run lacks',
-      counts(due).filter((each) => !counts(plan.openWork).includes(each)),
-      [],
-    );
+    compare('What migrate --dry-run lacks', counts(due.filter((task) => !isInPlan(task, plan))), []);
   }
 
   const retiring =
@@ -123,6 +119,15 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
   }
   referee.require('broken-law', problems);
   if (!isKilled) await requireProgress(referee, next);
+}
+
+/** A plan also foresees the task for the keys that it is about to move. */
+function isInPlan(task: OpenTask, { stages = [], openWork = [] }: Partial<MigrationDocument>): boolean {
+  const moves = stages.filter(({ stage }) => stage === 'move');
+  const foreseen = moves.reduce((sum, { summary }) => sum + summary.move, 0);
+  return openWork.some(
+    ({ what, count }) => what === task.what && count >= task.count && count <= task.count + foreseen,
+  );
 }
 
 async function requireProgress(referee: Referee, next: string | null): Promise<void> {
