@@ -114,8 +114,10 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     compare('The next step of retire', plain(retiring.next), next);
     compare('The number of open objects in retire', retiring.check?.open, open.length);
     compare('The number of destroyed keys in retire', retiring.standing.destroyed, overview.counts.destroyed);
+    // Until a killed run has recorded its last destruction, the overview still counts the moment of that key.
+    const [own, expected] = [retiring.waitingTimeEnds, waitingTimeEnds].map((at) => (isKilled ? at?.slice(0, 10) : at));
     // `retire` leaves out the keys that are needed again.
-    if (open.length === 0) compare('The end of the waiting time in retire', retiring.waitingTimeEnds, waitingTimeEnds);
+    if (open.length === 0) compare('The end of the waiting time in retire', own, expected);
   }
   referee.require('broken-law', problems);
   if (!isKilled) await requireProgress(referee, next);
