@@ -21,7 +21,7 @@ function describeKey({ fixture, truth }: Referee, device: string, key: DeviceKey
   const facts = [original === undefined ? 'a successor' : `a copy of ${original.label}`, ...key.uses];
   if (key.isExportable) facts.push('exportable');
   // The input also applies to the escrow device, so only the copies that are older than the input have certificates.
-  const mayLackCertificate = device === 'spare' && fixture.history.papers.otherInputs.has('without_certificates');
+  const mayLackCertificate = device === 'spare' && fixture.history.papers?.otherInputs.has('without_certificates');
   if (key.isCertified && !mayLackCertificate) facts.push('certified');
   if (key.expiresAt !== undefined) facts.push('expiring');
   return `The ${device} has ${key.label} (${facts.join(', ')}).`;
