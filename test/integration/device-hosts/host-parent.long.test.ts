@@ -58,7 +58,11 @@ async function drive(action: string, env: Readonly<Record<string, string>> = {})
   });
   const pid = noted(driver);
   const lines = createInterface({ input: driver.stdout })[Symbol.asyncIterator]();
-  const line = async (): Promise<string> => String((await lines.next()).value);
+  const line = async (): Promise<string> => {
+    const next = await lines.next();
+    if (next.done === true) throw new Error('the driver ended before it printed the next line');
+    return next.value;
+  };
   const [, hostPid] = (await line()).split(' ');
   const host = processIdentityOf(Number(hostPid));
   started.push(host);

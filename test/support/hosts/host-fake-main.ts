@@ -21,6 +21,7 @@ const open: OpenDevice<HostSetup> = async (setup, secretOf) => {
   const secret = (await secretOf('pin')).reveal();
   const description = {
     name: setup.name,
+    manufacturer: 'Fake',
     serial: setup.selector.serial ?? 'S1',
     label: secret.length.toString(),
     pid: process.pid,
