@@ -77,6 +77,8 @@ export const CASES: Readonly<Record<string, Case>> = {
     deviceCallsCase({ name: 'device-calls', kind: 'aes', goal: 10 }, { ...base, keys: MORE_THAN_SESSIONS }),
   'device-calls-pair': (base) =>
     deviceCallsCase({ name: 'device-calls-pair', kind: 'ec-pair', goal: 14 }, { ...base, keys: MORE_THAN_SESSIONS }),
+  'device-calls-stray': (base) =>
+    deviceCallsCase({ name: 'device-calls-stray', kind: 'stray', goal: 14 }, { ...base, dir: base.inMemory, keys: 20 }),
   'command-calls': (base) => commandCallsCases({ ...base, dir: base.inMemory, keys: 10 }),
   'long-command-calls': (base, { isQuick }) =>
     commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 100, delayMs: isQuick ? 1 : 100 }),
