@@ -165,7 +165,7 @@ test('a build with --no-fleet lacks only the package of the fleet', () => {
   expect(sumsOf(other)).toEqual(sumsOf(clone).filter((line) => !line.includes('keyferry-temporal')));
 });
 
-// In CI, cli/package.long.test.ts installs the package file that npm itself has packed.
+// cli/package.soak.test.ts installs the package file that npm itself has packed.
 test('the package files of the release install together, outside the clone', () => {
   const site = join(dir, 'site');
   mkdirSync(site);

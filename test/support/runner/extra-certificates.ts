@@ -5,6 +5,6 @@
 import { expect } from 'vitest';
 
 /** This file installs from the npm registry, which may be behind a proxy with a certificate authority of its own. */
-const WITH_REGISTRY = '/test/cli/package.long.test.ts';
+const WITH_REGISTRY = '/test/cli/package.soak.test.ts';
 
 if (!expect.getState().testPath?.endsWith(WITH_REGISTRY)) delete process.env.NODE_EXTRA_CA_CERTS;

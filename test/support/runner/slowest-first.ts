@@ -11,7 +11,6 @@ const SLOWEST = [
   ...[
     'sequences/pinned',
     'recovery/crashes',
-    'cli/package',
     'manual/commands',
     // This file is slow only at full size.
     'property/odd-devices',

@@ -4,7 +4,6 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
-import { sized } from '../support/runner/sizes.ts';
 import { folderOfFile } from '../support/runner/test-folders.ts';
 
 const dir = folderOfFile();
@@ -118,7 +117,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
   // The signals come from a hook in the modules of the checkout. The adapter imports the installed copy of keyferry.
   const keyferry = (args: string[], signals: SignalAtEntry[] = []) =>
     startCli([...args, '--json'], { cwd: fixture, env: { VAULT_PASSWORD: 'correct horse' }, signals }).result;
-  const count = sized(20, 200);
+  const count = 200;
   await keyferry(['simulator', 'fill', 'source', '--count', String(count), '--nonextractable-share', '0']);
   let command = ['run', 'to-hsm', '--yes'];
   const kills = [
@@ -128,7 +127,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
     [30, 5],
     [40, 9],
   ] as const;
-  for (const [nth, afterMs] of kills.slice(0, sized(2, 5))) {
+  for (const [nth, afterMs] of kills) {
     const kill = { signal: 'SIGKILL', kind: 'intent', action: 'unwrap-key', nth, afterMs, isStored: true } as const;
     expect((await keyferry(command, [kill])).signal).toBe('SIGKILL');
     command = ['resume'];
