@@ -1,8 +1,7 @@
 /**
  * Writes a journal with group commit. Each new entry gets its number and hash at once and then waits in a queue. One
- * transaction with one fsync writes all waiting entries. A short run commits in the engine's thread. After
- * COMMITS_BEFORE_THREAD commits, the journal starts a separate thread that commits, so that the engine need not wait
- * for the disk.
+ * transaction with one fsync writes all waiting entries. A short run commits in the engine's thread. For a longer run,
+ * the journal starts a separate thread that commits, so that the engine need not wait for the disk.
  *
  * Measured with three entries per item of 300 to 700 bytes each, 64 items in flight, fsync on, and two busy cores: 13
  * to 16 µs of CPU per entry. SQLite takes 8 to 9 µs of that, the hash 1.3 µs and JSON 1.2 µs. The cost is the same for
@@ -37,8 +36,8 @@ export interface JournalTuning {
    */
   readonly commitSpacingMs?: number;
   /**
-   * Number of commits in this thread before the journal starts a thread for them. Default 50. The thread never starts
-   * with `onWrite` or without group commit.
+   * Number of commits in this thread before the journal starts a thread for them. The default depends on the number
+   * of pending items. The thread never starts with `onWrite` or without group commit.
    */
   readonly commitsBeforeThread?: number;
   /** Writes the entries instead of this thread, for example to a database. */
@@ -64,6 +63,11 @@ const COMMIT_SIZE = 64;
 const SPACING_MS = { idle: 2, busy: 16 };
 
 const COMMITS_BEFORE_THREAD = 50;
+/**
+ * A run with this many pending items starts its thread with the first commit, so that the thread loads while the target
+ * generates the wrapping key. In a larger run, that time matters less than the memory that the planning still occupies.
+ */
+const ITEMS_FOR_EARLY_THREAD = { min: 256, max: 10_000 };
 
 interface QueuedEntry {
   readonly row: EntryRow;
@@ -90,6 +94,7 @@ export class JournalWriter {
   readonly #group: GroupWriter;
   readonly #counts: Record<ItemState, number>;
   readonly #total: number;
+  readonly #commitsBeforeThread: number;
   #lastSeq: number;
   #durableSeq: number;
   #queue: QueuedEntry[] = [];
@@ -127,6 +132,8 @@ export class JournalWriter {
       'rolled-back': rolledBack,
       replaced,
     };
+    const startsEarly = pending >= ITEMS_FOR_EARLY_THREAD.min && pending <= ITEMS_FOR_EARLY_THREAD.max;
+    this.#commitsBeforeThread = start.tuning.commitsBeforeThread ?? (startsEarly ? 1 : COMMITS_BEFORE_THREAD);
     this.#group = new GroupWriter(start.file);
     this.#thread = start.committer ?? null;
     start.committer?.listen?.((effect) => this.#applyEffect(effect));
@@ -279,7 +286,7 @@ export class JournalWriter {
 
   #startThread(): void {
     this.#commits += 1;
-    if (this.#commits !== (this.#tuning.commitsBeforeThread ?? COMMITS_BEFORE_THREAD)) return;
+    if (this.#commits !== this.#commitsBeforeThread) return;
     if (this.#tuning.onWrite !== undefined) return;
     const { run, dir } = this.#file;
     this.#starting = CommitThread.start({ path: join(dir, JOURNAL_FILE), run, dir }).then((thread) => {

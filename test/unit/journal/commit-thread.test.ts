@@ -77,6 +77,21 @@ describe('the thread that commits', () => {
 });
 
 describe('a journal that switches to its thread', () => {
+  it.each([
+    [255, 0],
+    [256, 1],
+    [10_001, 0],
+  ])('with %i items has started %i threads after one commit, and can close at once', async (items, threads) => {
+    const start = vi.spyOn(CommitThread, 'start');
+    onTestFinished(() => start.mockRestore());
+    const { dir, journal } = await aJournal(items);
+    const before = await seqsIn(dir);
+    await journal.append(aCheck('first'));
+    await journal.close();
+    expect(start).toHaveBeenCalledTimes(threads);
+    expect(await seqsIn(dir)).toHaveLength(before.length + 1);
+  });
+
   it('keeps its order, its counts and its chain', async () => {
     const { dir, journal } = await aJournal(300, { commitsBeforeThread: 1, commitSpacingMs: 0 });
     const ended: number[] = [];

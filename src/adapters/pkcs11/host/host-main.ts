@@ -48,3 +48,6 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
 };
 
 serveParent(open, () => calls.end());
+
+// A host that was started ahead has time for this. If it fails, loadNativeModule fails too, and reports why.
+import('koffi').catch(() => undefined);
