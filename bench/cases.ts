@@ -47,7 +47,8 @@ export const CASES: Readonly<Record<string, Case>> = {
       dir: base.inMemory,
       baseline,
       keys: isQuick ? 30 : 600,
-      rounds: isQuick ? 1 : 5,
+      // Single rounds differ by more than two releases do.
+      rounds: isQuick ? 1 : 21,
     }),
   'five-keys': (base, { isQuick, baseline }) =>
     fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),
