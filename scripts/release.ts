@@ -18,6 +18,7 @@ interface Options {
   readonly out: string;
   readonly runtime: string;
   readonly runtimeLicense?: string;
+  readonly condaLibraries?: boolean;
   readonly fleet: boolean;
 }
 
@@ -28,7 +29,10 @@ const typedPath = (path: string): string => resolve(process.env.INIT_CWD ?? '.',
 async function buildRelease(options: Options, work: string): Promise<Map<string, Uint8Array | string>> {
   const commit = currentCommit();
   const license = options.runtimeLicense === undefined ? undefined : typedPath(options.runtimeLicense);
-  const runtime = inspectRuntime(typedPath(options.runtime), license);
+  const runtime = inspectRuntime(typedPath(options.runtime), {
+    license,
+    carriesCondaLibraries: options.condaLibraries,
+  });
   say(`Building the commit ${commit.id} with Node.js ${runtime.version} from ${runtime.path}`);
   for (const warning of runtimeWarnings(runtime, new Date())) say(`Warning: ${warning}`);
   const source = copyCommit(commit, work);
@@ -86,6 +90,7 @@ try {
     .option('--out <DIR>', 'the new folder for the files', 'release')
     .option('--runtime <FILE>', 'the program node that goes into the archive', process.execPath)
     .option('--runtime-license <FILE>', 'its licence, if that is not at a usual place')
+    .option('--conda-libraries', 'the runtime is from conda-forge: put its shared libraries into the archive')
     .option('--no-fleet', 'leave out the package of the Temporal integration')
     .action(main)
     .parseAsync();

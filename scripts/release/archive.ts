@@ -1,11 +1,12 @@
 /** Puts together the archive for one platform: the package, its native libraries, a runtime and the licences. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { BUILD_FILE, type Build } from '../../src/migration/evidence/build.ts';
+import type { CondaPackage } from './conda-packages.ts';
 import { type Library, librariesIn } from './libraries.ts';
 import { type BuiltPackage, jsonText } from './packages.ts';
 import { Refusal, run } from './programs.ts';
-import type { Runtime } from './runtime.ts';
+import { extraLibraries, type Runtime } from './runtime.ts';
 import { type Files, type PackedFile, sumsOf } from './tarball.ts';
 
 /** With this list, the owner of a host can check an unpacked archive at any time. */
@@ -22,7 +23,12 @@ function filesUnder(source: string, folder: string): [string, PackedFile][] {
     .map((path) => [relative(source, path), { content: readFileSync(path) }]);
 }
 
-function licenseOf({ name, version, license, folder }: Library, files: Files): string {
+function licenseSection({ name, version, license }: Library | CondaPackage, text: string): string {
+  return `=== ${name} ${version}: ${license} ===\n\n${text}\n\n`;
+}
+
+function licenseOf(library: Library, files: Files): string {
+  const { folder } = library;
   const isLicense = (path: string): boolean =>
     path.startsWith(`${folder}/`) && /^(licen[cs]e|copying|notice)[^/]*$/i.test(path.slice(folder.length + 1));
   const texts = [...files.keys()].filter(isLicense).sort();
@@ -33,7 +39,7 @@ function licenseOf({ name, version, license, folder }: Library, files: Files): s
         .trim(),
     )
     .join('\n\n');
-  return `=== ${name} ${version}: ${license} ===\n\n${text || `This library has no licence file. See ${folder}.`}\n\n`;
+  return licenseSection(library, text || `This library has no licence file. See ${folder}.`);
 }
 
 export function archiveFiles(built: BuiltPackage, runtime: Runtime, source: string): Files {
@@ -56,6 +62,10 @@ export function archiveFiles(built: BuiltPackage, runtime: Runtime, source: stri
     [BUILD_FILE, { content: jsonText(build) }],
   ]);
   const licenses = librariesIn(files, source).map((library) => licenseOf(library, files));
+  for (const each of runtime.carried) {
+    for (const [path, content] of each.libraries) files.set(path, { content });
+    licenses.push(licenseSection(each, each.licenseText || 'This library has no licence file.'));
+  }
   files.set('LICENSES-OF-LIBRARIES.txt', { content: licenses.join('') });
   return files.set(CONTENTS, { content: sumsOf([...files].map(([path, { content }]) => [path, content])) });
 }
@@ -66,7 +76,10 @@ export function tryArchive(name: string, archive: Uint8Array, work: string): voi
   mkdirSync(folder);
   writeFileSync(join(folder, 'archive.tar.gz'), archive);
   run(folder, ['tar', '-xzf', 'archive.tar.gz']);
-  const [root, env] = [join(folder, name), { HOME: folder, PATH: join(folder, 'nothing') }];
+  const [root, env] = [realpathSync(join(folder, name)), { HOME: folder, PATH: join(folder, 'nothing') }];
+  const outside = extraLibraries(join(root, 'runtime/node')).filter((path) => !path.startsWith(`${root}/`));
+  if (outside.length > 0)
+    throw new Refusal(`The archive still loads ${outside.join(', ')}. Build with an official Node.js.`);
   run(folder, [join(root, 'bin/keyferry'), 'demo', '--yes'], env);
   // The demo has only simulated devices, so it does not load koffi.
   run(root, [join(root, 'runtime/node'), '--eval', 'require("koffi")'], env);

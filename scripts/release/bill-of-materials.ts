@@ -1,6 +1,7 @@
 /** Lists the contents of an archive in CycloneDX 1.6: https://cyclonedx.org/docs/1.6/json/ */
 
 import { CONTENTS } from './archive.ts';
+import type { CondaPackage } from './conda-packages.ts';
 import type { HostNeeds } from './host-needs.ts';
 import { type Library, librariesIn, readLock } from './libraries.ts';
 import { type BuiltPackage, type Commit, jsonText } from './packages.ts';
@@ -34,6 +35,21 @@ function componentOf({ name, version, license, integrity, folder }: Library): ob
     licenses: [{ expression: license }],
     hashes: [{ alg: algorithm.replace('sha', 'SHA-'), content: Buffer.from(base64, 'base64').toString('hex') }],
     ...(name in CHANGES ? { pedigree: { notes: CHANGES[name] } } : {}),
+  };
+}
+
+const condaAddress = ({ name, version, build }: CondaPackage): string => `pkg:conda/${name}@${version}?build=${build}`;
+
+function condaComponentOf(carried: CondaPackage): object {
+  return {
+    type: 'library',
+    'bom-ref': condaAddress(carried),
+    name: carried.name,
+    version: carried.version,
+    purl: condaAddress(carried),
+    licenses: [{ expression: carried.license }],
+    hashes: [{ alg: 'SHA-256', content: carried.sha256 }],
+    pedigree: { notes: `The archive has these shared libraries of it: ${[...carried.libraries.keys()].join(', ')}` },
   };
 }
 
@@ -81,9 +97,10 @@ export function billOfMaterials({ built, commit, runtime, source, files, needs, 
     version: 1,
     // The time of the build, or a random serial number, would make two builds differ.
     metadata: { timestamp: commit.time.toISOString(), component: keyferry },
-    components: [node, ...libraries.map(componentOf)],
+    components: [node, ...runtime.carried.map(condaComponentOf), ...libraries.map(componentOf)],
     dependencies: [
       { ref: 'keyferry', dependsOn: ['runtime/node', ...dependenciesOf('', readLock(source)[''] ?? {}, libraries)] },
+      { ref: 'runtime/node', dependsOn: runtime.carried.map(condaAddress) },
       ...libraries.map((each) => ({ ref: each.folder, dependsOn: dependenciesOf(each.folder, each, libraries) })),
     ],
   });

@@ -1,4 +1,5 @@
 /** Finds out which system libraries a host needs in order to run an archive. */
+import { CARRIED_LIBRARIES } from './conda-packages.ts';
 import type { Runtime } from './runtime.ts';
 import type { Files } from './tarball.ts';
 
@@ -19,11 +20,13 @@ function newestVersion(binaries: readonly string[], prefix: string): string | un
 
 export function hostNeeds(runtime: Pick<Runtime, 'content' | 'hasSqlite' | 'needsLibatomic'>, files: Files): HostNeeds {
   const isLoaded = (path: string): boolean =>
-    path.endsWith('.node') && !(runtime.hasSqlite && path.startsWith(SQLITE_PACKAGE));
-  const addons = [...files].filter(([path]) => isLoaded(path)).map(([, { content }]) => content);
-  const binaries = [runtime.content, ...addons].map((content) => Buffer.from(content).toString('latin1'));
+    path.startsWith(CARRIED_LIBRARIES) ||
+    (path.endsWith('.node') && !(runtime.hasSqlite && path.startsWith(SQLITE_PACKAGE)));
+  const loaded = [...files].filter(([path]) => isLoaded(path)).map(([, { content }]) => content);
+  const binaries = [runtime.content, ...loaded].map((content) => Buffer.from(content).toString('latin1'));
   const needs: Record<string, string> = {};
-  for (const prefix of ['GLIBC', 'GLIBCXX']) {
+  const prefixes = files.has(`${CARRIED_LIBRARIES}libstdc++.so.6`) ? ['GLIBC'] : ['GLIBC', 'GLIBCXX'];
+  for (const prefix of prefixes) {
     const version = newestVersion(binaries, prefix);
     if (version !== undefined) needs[prefix.toLowerCase()] = version;
   }

@@ -1,6 +1,6 @@
 /**
  * Builds a release in a clone, and uses its archive as the manual says. A release has only committed files, so commit
- * your changes before you run this. It needs the npm registry.
+ * your changes before you run this. It needs the npm registry, and micromamba with conda-forge.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -10,6 +10,7 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -80,8 +81,12 @@ beforeAll(() => {
 const ISOLATED = 'unshare --map-root-user --net --mount /bin/sh -ec';
 const READ_ONLY = 'mount --bind "$INSTALLED" "$INSTALLED"; mount -o remount,bind,ro "$INSTALLED"; ';
 
-test('the archive runs the demo and a whole migration between SoftHSM tokens, with nothing else on the PATH', () => {
-  const job = join(dir, 'job');
+const runtimeOf = (node: string) => ({
+  version: run(dir, `'${node}' --print process.versions.node`).trim(),
+  sha256: run(dir, `sha256sum '${node}'`).slice(0, 64),
+});
+
+function expectWholeMigration(installed: string, job: string, runtime: object): void {
   const [old] = ['old', 'new'].map((label) => makeSoftHsmToken({ dir: join(job, 'tokens'), label }));
   const device = (token: string): string =>
     `{ adapter: pkcs11, driver: pkcs11, module: ${old?.module}, token: ${token}, pin: { env: PIN } }`;
@@ -107,11 +112,34 @@ test('the archive runs the demo and a whole migration between SoftHSM tokens, wi
     commit: run(clone, 'git rev-parse HEAD').trim(),
     code: type(installed, digesting).slice(0, 64),
     platform: PLATFORM,
-    runtime: { version: process.versions.node, sha256: run(dir, `sha256sum '${process.execPath}'`).slice(0, 64) },
+    runtime,
   });
   // The list has every file but itself, and keyferry has changed and added none.
   const listed = Number(run(installed, 'sha256sum --check --quiet CONTENTS.sha256 && wc -l < CONTENTS.sha256'));
   expect(Number(run(installed, 'find . ! -type d | wc -l'))).toBe(listed + 1);
+}
+
+test('the archive runs the demo and a whole migration between SoftHSM tokens, with nothing else on the PATH', () => {
+  expectWholeMigration(installed, join(dir, 'job'), runtimeOf(process.execPath));
+});
+
+test("an archive with conda-forge's Node.js 24 does the same after the environment is gone", async () => {
+  const [environment, other] = [join(dir, 'environment'), join(dir, 'with-conda')];
+  const unpacked = `${installed} with conda`;
+  run(dir, `micromamba create --yes --prefix '${environment}' --override-channels --channel conda-forge nodejs=24`);
+  const runtime = runtimeOf(join(environment, 'bin/node'));
+  cloneTo(other);
+  run(other, `npm run release -- --runtime '${environment}/bin/node' --conda-libraries --no-fleet`);
+  rmSync(environment, { recursive: true });
+  run(other, `tar -xzf release/${NAME}.tar.gz`);
+  renameSync(join(other, NAME), unpacked);
+
+  expectWholeMigration(unpacked, join(dir, 'job-with-conda'), runtime);
+  expect(attempt(unpacked, `grep -rlF '${environment}' .`)).toMatchObject({ status: 1, stdout: '' });
+  const list = readFileSync(join(other, `release/${NAME}.cdx.json`), 'utf8');
+  expect(await new Validation.JsonStrictValidator(Spec.Version.v1dot6).validate(list)).toBeNull();
+  expect(readdirSync(join(unpacked, 'lib')).filter((name) => !list.includes(`lib/${name}`))).toEqual([]);
+  expect(readFileSync(join(unpacked, 'LICENSES-OF-LIBRARIES.txt'), 'utf8')).toContain('=== openssl ');
 });
 
 test('the CycloneDX list is valid, and names the archive, its runtime, and each library with a licence', async () => {
