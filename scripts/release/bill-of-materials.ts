@@ -41,6 +41,7 @@ function componentOf({ name, version, license, integrity, folder }: Library): ob
 const condaAddress = ({ name, version, build }: CondaPackage): string => `pkg:conda/${name}@${version}?build=${build}`;
 
 function condaComponentOf(carried: CondaPackage): object {
+  const libraries = [...carried.libraries.keys()].join(', ');
   return {
     type: 'library',
     'bom-ref': condaAddress(carried),
@@ -49,7 +50,7 @@ function condaComponentOf(carried: CondaPackage): object {
     purl: condaAddress(carried),
     licenses: [{ expression: carried.license }],
     hashes: [{ alg: 'SHA-256', content: carried.sha256 }],
-    pedigree: { notes: `The archive has these shared libraries of it: ${[...carried.libraries.keys()].join(', ')}` },
+    pedigree: { notes: `The archive has ${libraries}, with /nonexistent as the folder of the installation.` },
   };
 }
 

@@ -28,10 +28,12 @@ interface InstalledPackage extends Omit<CondaPackage, 'licenseText' | 'libraries
 
 /** The file `info/paths.json` of a package. */
 interface PackagePaths {
-  readonly paths: readonly { readonly _path: string; readonly sha256: string }[];
+  readonly paths: readonly { readonly _path: string; readonly sha256: string; readonly prefix_placeholder?: string }[];
 }
 
 const LICENSE_FOLDERS = ['info/licenses', 'share/licenses'];
+/** Only root can create this folder. */
+const NOWHERE = '/nonexistent';
 const ADVICE = 'Create the environment again, with an empty package cache.';
 
 function installedPackages(environment: string): readonly InstalledPackage[] {
@@ -44,17 +46,27 @@ function installedPackages(environment: string): readonly InstalledPackage[] {
 }
 
 /**
+ * The placeholder is a path below /home/conda. Whoever owns that folder on a host could give OpenSSL settings that load
+ * code into keyferry. The slashes keep every byte of the library in its place.
+ */
+function withoutPlaceholder(content: Buffer, placeholder: string): Uint8Array {
+  const text = content.toString('latin1').replaceAll(placeholder, NOWHERE.padEnd(placeholder.length, '/'));
+  return Buffer.from(text, 'latin1');
+}
+
+/**
  * Reads a file from the package cache, because conda writes the path of the environment into the installed copy. With
  * that copy, two builds would differ, and OpenSSL would read its settings from the builder's folder on every host.
  */
-function originalFile({ extracted_package_dir: cache }: InstalledPackage, file: string): Uint8Array {
+function portableFile({ extracted_package_dir: cache }: InstalledPackage, file: string): Uint8Array {
   const path = join(cache, file);
   if (!existsSync(path)) throw new Refusal(`The package cache of conda no longer has ${path}. ${ADVICE}`);
   const content = readFileSync(path);
   const { paths }: PackagePaths = JSON.parse(readFileSync(join(cache, 'info/paths.json'), 'utf8'));
-  if (paths.find(({ _path }) => _path === file)?.sha256 !== sha256(content))
+  const stated = paths.find(({ _path }) => _path === file);
+  if (stated?.sha256 !== sha256(content))
     throw new Refusal(`${path} does not have the digest that its package states. ${ADVICE}`);
-  return content;
+  return stated.prefix_placeholder === undefined ? content : withoutPlaceholder(content, stated.prefix_placeholder);
 }
 
 function licenseTextOf({ extracted_package_dir: cache }: InstalledPackage): string {
@@ -79,7 +91,7 @@ export function condaPackages(node: string, needed: readonly string[]): readonly
     const libraries = new Map<string, Uint8Array>();
     for (const library of needed) {
       const file = fileOf(library);
-      if (each.files.includes(file)) libraries.set(CARRIED_LIBRARIES + basename(library), originalFile(each, file));
+      if (each.files.includes(file)) libraries.set(CARRIED_LIBRARIES + basename(library), portableFile(each, file));
     }
     if (libraries.size === 0) return [];
     const { name, version, build, license } = each;

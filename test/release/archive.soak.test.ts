@@ -136,6 +136,7 @@ test("an archive with conda-forge's Node.js 24 does the same after the environme
 
   expectWholeMigration(unpacked, join(dir, 'job-with-conda'), runtime);
   expect(attempt(unpacked, `grep -rlF '${environment}' .`)).toMatchObject({ status: 1, stdout: '' });
+  expect(run(unpacked, `grep -ao 'OPENSSLDIR: "/[a-z]*' lib/libcrypto.so.*`)).toContain('/nonexistent');
   const list = readFileSync(join(other, `release/${NAME}.cdx.json`), 'utf8');
   expect(await new Validation.JsonStrictValidator(Spec.Version.v1dot6).validate(list)).toBeNull();
   expect(readdirSync(join(unpacked, 'lib')).filter((name) => !list.includes(`lib/${name}`))).toEqual([]);

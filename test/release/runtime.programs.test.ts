@@ -76,6 +76,7 @@ test('Node.js 26 is accepted with libatomic, which the builder and the hosts lea
 function condaEnvironment(otherLibraries: readonly string[] = []) {
   const [dir, cache] = [folderOfTest(), folderOfTest()];
   const file = 'lib/libnode.so.1.2';
+  const original = 'ü /home/conda/env/ssl';
   const files = {
     [join(dir, file)]: 'with the path of the environment',
     [join(dir, 'conda-meta/nodejs.json')]: JSON.stringify({
@@ -83,8 +84,10 @@ function condaEnvironment(otherLibraries: readonly string[] = []) {
       files: [file],
       extracted_package_dir: cache,
     }),
-    [join(cache, file)]: 'original',
-    [join(cache, 'info/paths.json')]: JSON.stringify({ paths: [{ _path: file, sha256: sha256('original') }] }),
+    [join(cache, file)]: original,
+    [join(cache, 'info/paths.json')]: JSON.stringify({
+      paths: [{ _path: file, sha256: sha256(original), prefix_placeholder: '/home/conda/env' }],
+    }),
     [join(cache, 'info/licenses/LICENSE')]: 'Node.js is licensed',
   };
   for (const [path, text] of Object.entries(files)) {
@@ -98,13 +101,13 @@ function condaEnvironment(otherLibraries: readonly string[] = []) {
 
 const withLibraries = (node: string) => inspectRuntime(node, { carriesCondaLibraries: true });
 
-test('on request, the libraries of conda are carried as their packages have them, with a warning', () => {
+test('on request, the libraries of conda are carried without the folder of any builder, and with a warning', () => {
   const { node } = condaEnvironment();
   expect(() => inspectRuntime(node)).toThrow('a plain system lacks');
   const inspected = withLibraries(node);
   expect(inspected.license).toBe('Node.js is licensed');
   expect(inspected.carried.flatMap(({ libraries }) => [...libraries])).toEqual([
-    ['lib/libnode.so.1', Buffer.from('original')],
+    ['lib/libnode.so.1', Buffer.from('ü /nonexistent////ssl')],
   ]);
   expect(runtimeWarnings(inspected, new Date('2027-01-01'))).toEqual([expect.stringContaining('PKCS#11 module')]);
 });
