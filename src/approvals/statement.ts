@@ -10,7 +10,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
-import { lastingEffectLines } from '../plan-model/effects.ts';
+import { finalEffectSentences, lastingEffectLines } from '../plan-model/effects.ts';
 import { hasOwnPlaybook, type PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import type { Step } from '../playbook/model.ts';
@@ -116,8 +116,10 @@ const EFFECT_CHARACTERS = 800;
  * the effects with users or tags.
  */
 export function effectsToSign(plan: PlanHead): string {
-  const effects = plan.effects?.filter(({ rights }) => hasOwnPlaybook(plan) || rights !== undefined);
-  const text = plainAscii(lastingEffectLines(effects).join('. '));
+  const effects = plan.effects?.filter(({ rights }) => hasOwnPlaybook(plan) || rights !== undefined) ?? [];
+  const final = finalEffectSentences(effects.filter(({ whyFinal }) => whyFinal !== undefined));
+  const others = lastingEffectLines(effects.filter(({ whyFinal }) => whyFinal === undefined));
+  const text = plainAscii([...final.map((each) => `Cannot be undone: ${each}`), others.join('. ')].join(' ').trim());
   return text.length > EFFECT_CHARACTERS ? `${text.slice(0, EFFECT_CHARACTERS)}... (the plan has the rest)` : text;
 }
 

@@ -61,6 +61,8 @@ export interface PredictedEffect {
   readonly name?: string | undefined;
   /** For a change: a short sentence that describes it, like the summary of an action. */
   readonly how?: string | undefined;
+  /** Set if nothing can take the effect back: a sentence without its full stop, for "Cannot be undone". */
+  readonly whyFinal?: string | undefined;
 }
 
 export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
@@ -141,7 +143,7 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    * purpose, so nothing compares the two. renew: generates new material for the key in `like`, which stays where it is.
    * Later steps give it this material. certify: stores a certificate for a key that the device has already. No key
    * moves. prove: compares an arrived key with its source by the device's own means. `strength` is `strong`, `weak`, or
-   * `none` if this only shows that the key works.
+   * `none` if this only shows that the key works. set: gives the attribute `name` of `key` the value `value`.
    */
   readonly role?:
     | Readonly<{ kind: 'check' }>
@@ -153,6 +155,7 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
     | Readonly<{ kind: 'replace'; like: string; key: string }>
     | Readonly<{ kind: 'renew'; like: string; key: string }>
     | Readonly<{ kind: 'certify' }>
+    | Readonly<{ kind: 'set' }>
     | Readonly<{ kind: 'retire'; key: string }>
     | Readonly<{ kind: 'prove'; method: string; strength: string }>;
 }
@@ -163,6 +166,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
  */
 export const arrivalOf = ({ role }: ActionSpec): { readonly like: string; readonly key: string } | null =>
   role !== undefined && 'like' in role ? role : null;
+
+export const setsAttribute = ({ role }: ActionSpec): boolean => role?.kind === 'set';
 
 /** True if the action creates something, or changes a key in a way that its `undo` takes back. */
 export const isUndoable = ({ effect, undo }: ActionSpec): boolean =>

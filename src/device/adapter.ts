@@ -275,6 +275,8 @@ export interface Finding {
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
   readonly isRoutine?: true;
+  /** For a `note` about a change of an attribute: a sentence that says why this device cannot take it back. */
+  readonly whyFinal?: string;
   /**
    * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the
    * plan may have tried already.

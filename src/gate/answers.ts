@@ -33,6 +33,8 @@ type Cause = keyof typeof CAUSES;
 export interface Met {
   readonly state: 'met';
   readonly proof: Proof;
+  /** Only for the uses: those that a playbook has taken from the copy or successor, and the name of the old key. */
+  readonly taken?: { readonly key: string; readonly uses: readonly string[] };
 }
 
 export interface Open {

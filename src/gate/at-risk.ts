@@ -109,7 +109,7 @@ async function substituteOf(
   { record, expected }: KeyQuestion,
   search: SubstituteSearch,
 ): Promise<Substitute> {
-  if (expected !== undefined) return expectedSubstitute(search, expected.kind, context.indexOf(expected.to));
+  if (expected !== undefined) return expectedSubstitute(search, expected, context.indexOf(expected.to));
   if (record.class === 'public') return noSubstitute('same', 'it is public');
   if (!context.mayUseKeys) return recordedSubstitute(search);
   const substitute = await findSubstitute(search);
@@ -123,17 +123,17 @@ const FOREIGN_POINT =
   'the public key or certificate with its id belongs to another private key, so it has no proven copy; ' +
   'give that object another id with the tool of the device, and migrate again';
 
-/** The copy or successor does not exist yet. A copy will have the uses of its source. */
+/** The copy or successor does not exist yet. A copy will have the uses of its source, except for `taken`. */
 function expectedSubstitute(
   { old, others }: SubstituteSearch,
-  kind: NonNullable<KeyQuestion['expected']>['kind'],
+  { kind, taken }: NonNullable<KeyQuestion['expected']>,
   on: DeviceIndex,
 ): Substitute {
   const { name } = on.bound.settings;
   if (isPretence(old.bound, on.bound)) return noSubstitute('simulated', pretenceOf(on.bound));
   if (!others.includes(on) && old.record.class !== 'public')
     return noSubstitute('only-here', `this run also takes keys away from ${name}, so no key there counts`);
-  const planned = { reason: `this run brings it to ${name}`, basis: 'left-to-run', on } as const;
+  const planned = { reason: `this run brings it to ${name}`, basis: 'left-to-run', on, taken } as const;
   if (kind === 'successor') return { ...planned, kind: 'successor', finding: 'replaced' };
   return { ...planned, kind: 'copy', finding: 'same', record: old.record, isService: kind === 'service-copy' };
 }

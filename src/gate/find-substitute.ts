@@ -29,7 +29,7 @@ import {
   placeOf,
   type Substitute,
 } from './substitute.ts';
-import { type KeyState, lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
+import { byOrigin, type KeyState, lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -220,7 +220,8 @@ async function judgeCandidate(
   if (same.kind === 'none')
     return weak === null || weak.lost !== undefined ? same : noSubstitute(weak.finding, weak.reason);
   const isService = known?.kind === 'service-copy';
-  const substitute = { on: index, locator: copy.locator, record: copy, waived, isService, ...same };
+  const losses = byOrigin(waived, known?.by.differs ?? [], allowedLosses);
+  const substitute = { on: index, locator: copy.locator, record: copy, isService, ...losses, ...same };
   if (weak === null) return substitute;
   if (copy.unusableState !== undefined) return noSubstitute(weak.finding, weak.reason);
   if (weak.lost === undefined) return { ...substitute, ...weak, copy: undefined, salt: undefined };
@@ -338,8 +339,8 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
   const found = { kind: 'successor', basis: 'recorded-successor', on: index, locator: known.locator } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
-  const waived = waivedLosses(successor, expected, allowed);
-  return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, waived };
+  const losses = byOrigin(waivedLosses(successor, expected, allowed), known.by.differs, search.allowedLosses ?? []);
+  return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, ...losses };
 }
 
 async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<Substitute | null> {

@@ -1,7 +1,8 @@
 /** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
 import { quantity } from '../encoding/quantities.ts';
 import type { Decision } from '../ledger/entry.ts';
-import type { Grounds } from '../ledger/records.ts';
+import type { Grounds, TakenUses } from '../ledger/records.ts';
+import type { Met } from './answers.ts';
 import type { Answers } from './verdict.ts';
 import type { ProofKind } from './what-stays.ts';
 
@@ -18,11 +19,15 @@ const KEY_COUNTS: Readonly<Partial<Record<ProofKind, 'comparedKeys' | 'uncompare
   'recorded-successor': 'successors',
 };
 
+/** The result of each key names its missing uses too. */
+const NAMED_KEYS = 5;
+
 export class GroundsCounter {
   readonly #keys = { comparedKeys: 0, uncomparedKeys: 0, successors: 0 };
   /** One file can be listed for several versions of a key. */
   readonly #files = new Map<string, boolean>();
   readonly #statements = new Set<string>();
+  readonly #taken = new Map<string, TakenUses>();
 
   /** Adds the answers about a key that the gate has cleared. */
   add(answers: Answers): void {
@@ -30,10 +35,16 @@ export class GroundsCounter {
     if (count !== undefined) this.#keys[count] += 1;
     for (const answer of Object.values(answers)) {
       if (answer.state !== 'met') continue;
+      if (answer.taken !== undefined) this.#addTaken(answer.taken);
       const { kind, text, files = [] } = answer.proof;
       if (OF_PEOPLE.includes(kind)) this.#statements.add(text);
       for (const [path, isConfirmed] of files) this.#files.set(path, isConfirmed);
     }
+  }
+
+  #addTaken({ key, uses }: NonNullable<Met['taken']>): void {
+    const { keys = 0, names = [] } = this.#taken.get(uses.join()) ?? {};
+    this.#taken.set(uses.join(), { uses, keys: keys + 1, names: [...names, key].slice(0, NAMED_KEYS) });
   }
 
   addDecision({ by, reason }: Decision): void {
@@ -43,11 +54,12 @@ export class GroundsCounter {
   get grounds(): Grounds {
     const confirmedFiles = [...this.#files.values()].filter(Boolean).length;
     const unconfirmedFiles = this.#files.size - confirmedFiles;
-    return { ...this.#keys, confirmedFiles, unconfirmedFiles, statements: this.#statements.size };
+    const taken = this.#taken.size === 0 ? {} : { takenUses: [...this.#taken.values()] };
+    return { ...this.#keys, confirmedFiles, unconfirmedFiles, statements: this.#statements.size, ...taken };
   }
 }
 
-export const hasGrounds = (grounds: Grounds): boolean => Object.values(grounds).some((number) => number > 0);
+export const hasGrounds = (grounds: Grounds): boolean => Object.values(grounds).some((value) => value !== 0);
 
 /** Returns the sentences that stand below "can go". Records of releases before 0.4.1 have no grounds. */
 export function groundsInWords(grounds: Grounds | undefined): readonly string[] {
@@ -63,5 +75,13 @@ export function groundsInWords(grounds: Grounds | undefined): readonly string[] 
     ...counted(grounds.statements, 'statement'),
   ];
   const list = parts.length > 1 ? `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}` : parts.join();
-  return [`${list && `This rests on ${list}. `}keyferry has tried no application.`];
+  return [
+    `${list && `This rests on ${list}. `}keyferry has tried no application.`,
+    ...(grounds.takenUses ?? []).map(takenSentence),
+  ];
+}
+
+function takenSentence({ uses, keys, names }: TakenUses): string {
+  const named = `${quantity(keys, 'key')} (${names.join(', ')}${keys > names.length ? ', …' : ''})`;
+  return `On the new device, ${named} cannot ${uses.join(' or ')}, because a playbook has switched that off.`;
 }

@@ -1,5 +1,5 @@
 /** Every question to the gate is the same: what is lost if this goes? "This" is a use, a key, a copy or a file. */
-import type { KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
+import type { KeyRecord, KeyRef, Locator, Usage } from '../keys/key-record.ts';
 import type { Consent } from '../ledger/current-migration.ts';
 import type { FreshArrival } from './find-substitute.ts';
 
@@ -21,8 +21,8 @@ export interface KeyQuestion extends Consent {
   /** The roles of the devices on which later steps destroy a key for the same item. */
   readonly laterLosses?: readonly string[];
   readonly fresh?: FreshArrival | undefined;
-  /** Set by a plan whose run will first bring the key to the device with the role `to`. */
-  readonly expected?: { readonly kind: FreshArrival['kind']; readonly to: string };
+  /** Set by a plan whose run will first bring the key to the device with the role `to`, without the uses `taken`. */
+  readonly expected?: { readonly kind: FreshArrival['kind']; readonly to: string; readonly taken?: readonly Usage[] };
   /** Only a plan shows warnings, and finding them can compare every key of a folder. */
   readonly wantsWarnings?: true;
 }
@@ -37,6 +37,8 @@ export interface CopyQuestion {
   readonly planned: KeyRecord;
   /** True if the same rollback switches the uses of the source on again. */
   readonly switchesOn: boolean;
+  /** The single uses that the same rollback gives back to the source. */
+  readonly restoredUses?: readonly string[] | undefined;
   readonly copies: readonly Locator[];
   /** The key that has unwrapped the copy, if it may still exist. */
   readonly opener?: KeyRef | undefined;

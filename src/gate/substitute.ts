@@ -2,7 +2,7 @@
 
 import { isKind } from '../device/adapter.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
-import type { KeyRecord, Locator } from '../keys/key-record.ts';
+import type { KeyRecord, Locator, Usage } from '../keys/key-record.ts';
 import type { Finding } from '../ledger/findings.ts';
 import type { DeviceIndex } from './device-index.ts';
 
@@ -35,6 +35,8 @@ interface FoundKey extends Found {
   readonly locator?: Locator;
   /** The uses, users and restrictions that it lacks with consent. */
   readonly waived?: readonly string[];
+  /** The uses that it lacks because the `attributes` of its playbook have switched them off. That is no consent. */
+  readonly taken?: readonly Usage[];
   /** Set if the key is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
   readonly lost?: readonly string[] | undefined;
   /** The key, if `lost` names users with whom it is not shared. */
@@ -81,6 +83,9 @@ export const isFoundKey = (substitute: Substitute): substitute is FoundCopy | Fo
 /** True if the material of the key is somewhere else, whatever else is wrong there. */
 export const hasCopy = (substitute: Substitute): substitute is FoundCopy | FoundReceipt =>
   substitute.kind === 'copy' || substitute.kind === 'receipt';
+
+export const takenFrom = (substitute: Substitute): readonly Usage[] =>
+  (substitute.kind === 'none' ? undefined : substitute.taken) ?? [];
 
 export const isServiceCopy = (substitute: Substitute): boolean => substitute.kind === 'copy' && substitute.isService;
 

@@ -4,7 +4,8 @@ import { FINDINGS } from '../ledger/findings.ts';
 import type { Answer, Open } from './answers.ts';
 import type { KeyAtRisk, ObjectAtRisk } from './at-risk.ts';
 import type { NeedName } from './needs.ts';
-import { type FoundCopy, recordOfCopy, type Substitute } from './substitute.ts';
+import { type FoundCopy, recordOfCopy, type Substitute, takenFrom } from './substitute.ts';
+import { takenInWords } from './weakness.ts';
 
 export type Answers = Partial<Record<NeedName, Answer>>;
 
@@ -50,7 +51,9 @@ function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'f
     const warning = ifOpen(answers[name]);
     if (warning !== undefined) return { finding: warning.finding, reason: warning.reason };
   }
-  const { finding, reason } = substitute;
+  const { finding } = substitute;
+  const taken = takenFrom(substitute);
+  const reason = taken.length === 0 ? substitute.reason : `${substitute.reason}; it ${takenInWords(taken)}`;
   const record = recordOfCopy(substitute);
   if (finding === 'same' && record?.expiresAt !== undefined)
     return {

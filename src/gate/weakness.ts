@@ -6,7 +6,7 @@
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
 import { impossibleUses } from '../keys/idle-uses.ts';
-import type { KeyRecord, Usage } from '../keys/key-record.ts';
+import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
 
 /** A copy or successor, as its device or a receipt describes it. */
@@ -66,6 +66,20 @@ function lackedRestrictions(copy: KeyState, { restrictions = {} }: Expected): Re
 export function waivedLosses(copy: KeyState, expected: Expected, allowed: readonly string[]): readonly string[] {
   return lossesOf(copy, expected).filter((name) => allowed.includes(name));
 }
+
+/** Sorts the accepted losses. `differs` has the names from the playbook, and `allowed` those from people. */
+export function byOrigin(
+  losses: readonly string[],
+  differs: readonly string[],
+  allowed: readonly string[],
+): { readonly waived: readonly string[]; readonly taken: readonly Usage[] } {
+  const taken = USAGE_ATTRIBUTES.filter((use) => losses.includes(use) && differs.includes(use));
+  return { taken, waived: losses.filter((name) => allowed.includes(name) || !taken.some((use) => use === name)) };
+}
+
+/** Returns the end of a sentence about a copy or successor that lacks these uses. */
+export const takenInWords = (taken: readonly Usage[]): string =>
+  `${lacking(taken)}, because its playbook has switched that off`;
 
 /**
  * `allowed` lists the uses and restrictions that the copy may lack. If the device of the copy does not report a use,

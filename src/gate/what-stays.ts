@@ -118,7 +118,7 @@ export class WhatStays {
   }
 
   consent(losses: readonly string[]): Proof {
-    return new Proof('consent', `it loses ${losses.join(', ')}, which allow_lost or its playbook accepts`);
+    return new Proof('consent', `it loses ${losses.join(', ')}, which allow_lost accepts`);
   }
 
   decision({ by, reason }: Decision): Proof {

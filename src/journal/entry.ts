@@ -4,6 +4,7 @@
  */
 import type { Expectation, Outputs } from '../device/adapter.ts';
 import type { ErrorRecord } from '../errors/keyferry-error.ts';
+import type { AttributeChange, AttributeValue } from '../keys/attribute-change.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { LeftoverCause } from '../plan-model/causes.ts';
@@ -115,6 +116,12 @@ export type Entry =
         readonly isFromFile?: true | undefined;
         readonly logEntry?: number | undefined;
       };
+      /** Before an attribute is changed: its value so far. Absent in the journals of release 0.6.0 and earlier. */
+      readonly changed?: ChangedAttribute;
+      /** Before a secret or private key is destroyed that the run has not created for its own work: its name. */
+      readonly destroys?: string;
+      /** Before a key is changed or destroyed: the comparison of the item, which may be impossible afterwards. */
+      readonly verified?: Verification;
       /** Set if the gate refused the call, and the operator overrode it: the reason of the gate. */
       readonly overridden?: string;
     }
@@ -194,10 +201,19 @@ export interface VerifiedCounts {
 export const ROLLBACK_CHECK = 'rollback';
 
 export interface RollbackScope {
-  /** Ranges of plan indexes. Each range has its first and its last index. */
+  /** Ranges of `RollbackItem.index`. Each range has its first and its last index. */
   readonly items: readonly (readonly [number, number])[];
   /** The reason that the operator gave with `--override`. */
   readonly override?: string | undefined;
+}
+
+export interface ChangedAttribute extends AttributeChange {
+  /** The key under the name that it had before the call. */
+  readonly key: Locator;
+  /** The role of the device that can read the key. */
+  readonly holder: string;
+  /** Absent if the device does not report the attribute. */
+  readonly before?: AttributeValue | undefined;
 }
 
 export interface RunEnding {

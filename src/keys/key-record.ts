@@ -321,6 +321,8 @@ export interface KeyRef {
   readonly earlierMaterial?: string;
   /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
   readonly isTried?: true;
+  /** Only in previews: the attributes that earlier steps of the run will have changed. */
+  readonly changes?: KeyAttributes;
 }
 
 /** A part that is absent stays as it is on the source. */

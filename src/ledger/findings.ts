@@ -103,7 +103,7 @@ const TABLE = {
   },
   'other-format': {
     ...PENDING,
-    words: 'the same key is on NEW, but data in the old format may still need the old key',
+    words: 'the same key is on NEW, but data that it cannot decrypt may still need the old key',
     task: 'format',
   },
   'guessed-hash': {

@@ -268,4 +268,13 @@ export interface Grounds {
   readonly unconfirmedFiles: number;
   /** Different statements, consents and decisions of people. */
   readonly statements: number;
+  /** The uses that playbooks have taken from copies or successors. Absent if there are none. */
+  readonly takenUses?: readonly TakenUses[];
+}
+
+export interface TakenUses {
+  readonly uses: readonly string[];
+  /** The number of old keys, and the names of the first ones. */
+  readonly keys: number;
+  readonly names: readonly string[];
 }

@@ -25,6 +25,7 @@ import { quantity } from '../encoding/quantities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { DAY_MS } from '../gate/waiting-time.ts';
+import { oldKeysSentence } from '../plan-model/effects.ts';
 import { type MigrationPlan, sizeOf } from '../plan-model/migration-plan.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { nounOf, verbsOf } from '../plan-model/work.ts';
@@ -170,7 +171,10 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const sentences = [
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
-    `No key on ${head.from} is switched off or destroyed.`,
+    oldKeysSentence(
+      head.from,
+      working.flatMap(({ own }) => own.effects ?? []),
+    ),
   ];
   const lines = linesToSign({ action, playbooks: playbook, devices, work: keys }, sentences);
   return { action, playbook, devices, keys, lines };

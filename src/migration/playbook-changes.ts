@@ -126,6 +126,7 @@ async function forOldDevice(work: Retirement, playbook: Playbook): Promise<Playb
   });
 }
 
+/** Refuses the actions that can do nothing else, before any stage runs. The plan of a stage blocks all other losses. */
 export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): void {
   const isDeleting = over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
   if (isDeleting || each.some(({ spec }) => spec.role?.kind === 'retire'))

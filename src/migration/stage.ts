@@ -26,7 +26,7 @@ import { GET_NEW_CSR, onlyWritesRequests } from '../plan-model/rewriting.ts';
 import { workOf } from '../plan-model/work.ts';
 import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
-import type { StageName } from '../playbook/stages.ts';
+import { isRetiring, type StageName } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
@@ -120,6 +120,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     // A stage that writes CSRs again has the inputs of an earlier run, which the file need not have any more.
     typedInputs: Object.keys({ ...options.input, ...(onlyWritesRequests({ input }) && input) }),
     pin: pinned && withFolder(pinned.pin, input?.folder),
+    keepsKeysOn: isRetiring(name) ? undefined : migration.from,
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
     fingerprint: true,

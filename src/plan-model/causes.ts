@@ -124,9 +124,9 @@ export const stepSentence = ({ block, id, target, action }: Step, reason: string
 
 /**
  * An object can stay on a device although nothing has failed. held: its run has not ended. ending: its device will
- * delete it later by itself.
+ * delete it later by itself. An `unrestored` attribute is a failure: it has not got its earlier value back.
  */
-export type LeftoverCause = 'held' | 'ending';
+export type LeftoverCause = 'held' | 'ending' | 'unrestored';
 
 export const HELD = { cause: 'held', reason: 'held by this run until it ends; resume or cancel it' } as const;
 

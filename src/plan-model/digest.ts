@@ -54,6 +54,7 @@ export function itemLine(item: PlanItem): string {
     successor: item.successor,
     successorType: item.successorType,
     successorName: item.successorName,
+    fileSteps: item.fileSteps,
     effects: item.effects,
     source:
       item.source.kind === 'key'

@@ -1,6 +1,7 @@
 /** The effects that a plan predicts for devices and files, and the sentences that show them. */
 import type { PredictedEffect } from '../device/action-spec.ts';
 import { count } from '../encoding/quantities.ts';
+import { isRenaming } from '../keys/attribute-change.ts';
 import { groupBy } from '../lists-by-key.ts';
 
 /** The name of an object. `name` is a label or a path, and null if only the run can know it. */
@@ -10,7 +11,7 @@ export interface EffectName {
   readonly id?: string | null | undefined;
 }
 
-export interface EffectKind extends Pick<PredictedEffect, 'what' | 'how'> {
+export interface EffectKind extends Pick<PredictedEffect, 'what' | 'how' | 'whyFinal'> {
   /** temporary: the object exists only during the run. unknown: the action predicts nothing. */
   readonly fate: PredictedEffect['fate'] | 'temporary' | 'unknown';
   /** The name of the device, or null for files. */
@@ -19,6 +20,10 @@ export interface EffectKind extends Pick<PredictedEffect, 'what' | 'how'> {
   readonly isUncertain?: true | undefined;
   /** Says who gets the use of the key, and which tags it gets. */
   readonly rights?: string | undefined;
+  /** For the change of an attribute: its name in playbooks. `how` has its value. */
+  readonly attribute?: string | undefined;
+  /** True if a key that existed before the run may lose a use. */
+  readonly switchesOff?: true | undefined;
 }
 
 export type Effect = EffectKind & EffectName;
@@ -36,17 +41,20 @@ export interface ItemEffect extends Partial<EffectName> {
   readonly kind: number;
   /** Set if the head does not have the rights of this item. */
   readonly rights?: string | undefined;
+  /** Set if the item gets another label or id than the example in the head. */
+  readonly how?: string | undefined;
 }
 
 export function effectsOfItem(
   item: { readonly label: string; readonly effects?: readonly ItemEffect[] | undefined },
   kinds: readonly CountedEffect[] = [],
 ): readonly Effect[] {
-  return (item.effects ?? []).flatMap(({ kind, name = item.label, id, rights }) => {
+  return (item.effects ?? []).flatMap(({ kind, name = item.label, id, rights, how }) => {
     const counted = kinds[kind];
     if (counted === undefined) return [];
-    const { fate, device, what, how, isUncertain } = counted;
-    return { fate, device, what, name, id, how, isUncertain, rights: rights ?? counted.rights };
+    const { fate, device, what, isUncertain, attribute, whyFinal } = counted;
+    const own = { how: how ?? counted.how, isUncertain, rights: rights ?? counted.rights, attribute, whyFinal };
+    return { fate, device, what, name, id, ...own };
   });
 }
 
@@ -79,11 +87,36 @@ function nameInWords({ name, id }: EffectName): string {
 }
 
 function effectInWords(effect: Effect, many: number): string {
-  const { what, how, isUncertain, rights } = effect;
+  const { what, how, isUncertain, rights, attribute } = effect;
   const nouns = many === 1 ? what : `${what}${what.endsWith('s') ? 'es' : 's'}`;
   const example = `${nameInWords(effect)}${many > 1 && effect.name !== null ? ', …' : ''}`;
   const objects = `${isUncertain ? 'at most ' : ''}${count(many)} ${nouns} (${example})`;
-  return `${objects}${how === undefined ? '' : `: ${how}`}${rights === undefined ? '' : `, with ${rights}`}`;
+  // Each key can get another name, and `how` has that of the example.
+  const others = many > 1 && attribute !== undefined && isRenaming({ name: attribute }) ? ', …' : '';
+  return `${objects}${how === undefined ? '' : `: ${how}${others}`}${rights === undefined ? '' : `, with ${rights}`}`;
+}
+
+const NO_WAY_BACK = 'Nobody can bring back what is destroyed';
+
+/** Returns a sentence for each effect that nothing can take back. `isSaid`: the caller names destroyed items itself. */
+export function finalEffectSentences(effects: readonly CountedEffect[] = [], isSaid = false): readonly string[] {
+  return effects.flatMap((effect) => {
+    const isDestruction = effect.fate === 'destroyed' && !(isSaid && effect.isOfItems);
+    const why = effect.whyFinal ?? (isDestruction ? NO_WAY_BACK : undefined);
+    return why === undefined ? [] : `${headingOf(effect)}: ${effectInWords(effect, effect.count)}. ${why}.`;
+  });
+}
+
+/** Says what the effects of a migration's stages mean for the keys of its old device. */
+export function oldKeysSentence(from: string, effects: readonly EffectKind[]): string {
+  const here = effects.filter(({ device }) => device === from);
+  if (here.some(({ fate }) => fate === 'unknown'))
+    return `keyferry itself switches off and destroys no key on ${from}, but cannot predict every step that runs there.`;
+  if (here.some(({ fate, switchesOff }) => fate === 'destroyed' || switchesOff))
+    return `A playbook would switch off or destroy keys on ${from}, so its stage is blocked.`;
+  const changed = [...new Set(here.flatMap(({ attribute }) => attribute ?? []))];
+  const changes = changed.length === 0 ? '' : ` These attributes of its keys are changed: ${changed.join(', ')}.`;
+  return `No key on ${from} is switched off or destroyed.${changes}`;
 }
 
 export const lastingEffectLines: typeof effectLines = (effects = []) =>

@@ -63,6 +63,8 @@ export interface PlanItem {
   readonly successorType?: KeyRecord['type'];
   /** The id and the label (hex) of that successor, if its device has not named it as the plan would. */
   readonly successorName?: Pick<KeyRecord['locator'], 'id' | 'label'>;
+  /** For an item that a condition leaves out: the ids of the steps that still run, because they write files. */
+  readonly fileSteps?: readonly string[];
   /** Lists the effects for an item that moves. Absent in plans of earlier releases. */
   readonly effects?: readonly ItemEffect[];
   readonly source:

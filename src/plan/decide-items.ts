@@ -13,6 +13,7 @@
  *    for its id if ids are unique there. Otherwise the key gets a note.
  */
 
+import { setsAttribute } from '../device/action-spec.ts';
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -29,11 +30,14 @@ import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
 import { insteadOfWeakCopy } from './retirement/switched-off-keys.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
-import { provesCopy } from './steps/comparisons.ts';
+import { ChangedKeys } from './steps/changed-keys.ts';
+import { provesCopy, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
-import { provingService, stepsBefore } from './steps/gated-steps.ts';
+import { fileStepsOf, writesFile } from './steps/file-steps.ts';
+import { factOf, provingService, stepsBefore } from './steps/gated-steps.ts';
 import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
+import { withChanges } from './steps/preview-changes.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
 import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
@@ -243,14 +247,17 @@ function draftOf(
   isTried: boolean,
 ): Draft {
   const [{ inputs }, { over }] = [context.planScope, context.playbook];
-  if (source.kind === 'file') return newDraft({ inputs, steps: {}, item: itemScope(source) }, null);
+  const steps = context.prepared?.steps ?? {};
+  const changedKeys = context.prepared && new ChangedKeys(context, context.prepared.keys);
+  if (source.kind === 'file')
+    return Object.assign(newDraft({ inputs, steps, item: itemScope(source) }, null), { changedKeys });
   const key = keyScope(
     source.record,
     over?.kind === 'keys' ? over.from : '',
     { mechanism, ...source },
     isTried && !isTooLongToTry(source.record),
   );
-  return { ...newDraft({ inputs, steps: {}, key }, source.record), namedSuccessor: namedSuccessorIn(source) };
+  return { ...newDraft({ inputs, steps, key }, source.record), namedSuccessor: namedSuccessorIn(source), changedKeys };
 }
 
 /**
@@ -312,12 +319,15 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
     });
   }
   blockContradictions(drafts, context);
+  noteUncompared(drafts, context);
+  await previewFileSteps(drafts, context);
   await tryRoutes(drafts, context);
   for (const step of context.playbook.afterEach) {
     const moving = drafts.filter((draft) => draft.action === 'move');
     await previewStep(step, moving, context, (draft, findings) => {
       for (const finding of findings) {
-        if (finding.level === 'note') addNote(draft, finding);
+        if (finding.level === 'note') decide(draft, finding, step, context.playbook);
+        else if (finding.level !== 'block' && setsAttribute(step.spec)) continue;
         else addOnce(draft.notes, `afterwards, ${step.id}: ${finding.reason}`);
       }
     });
@@ -327,6 +337,58 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
     for (const { action, scope, reasons } of drafts) {
       const isLeft = action === 'duplicate' && scope.item !== undefined && mayRun(step, scope);
       if (isLeft) addOnce(reasons, 'its file still holds the key in plaintext');
+    }
+  }
+}
+
+/** plan-findings.ts warns if no key of the plan is compared. */
+function noteUncompared(drafts: readonly Draft[], { playbook, planScope }: PreviewContext): void {
+  const proofs = [...playbook.each, ...playbook.afterEach].filter((step) => provesCopy(step, playbook));
+  if (proofs.every((step) => step.when === null) || uncomparedArrival(playbook, planScope) !== undefined) return;
+  for (const draft of drafts) {
+    if (draft.action !== 'move' || draft.record === null || draft.record.class === 'public') continue;
+    if (!draft.calls.some(({ step }) => ['copy', 'service-copy'].includes(factOf(step, playbook) ?? ''))) continue;
+    guard(draft, () => {
+      const causes = proofs.map((step) => whyLeftOut(step, playbook, draft.scope));
+      if (!causes.includes(null)) draft.notes.push(`will not be compared with its copy, because ${causes[0]}`);
+    });
+  }
+}
+
+/**
+ * Decides which steps still write files for the items that a condition leaves out. If one of these steps would fail,
+ * none of them runs, because an item that nobody wants to move must not block the others.
+ */
+async function previewFileSteps(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
+  const { playbook } = context;
+  const steps = [...playbook.each, ...playbook.afterEach];
+  if (!steps.some(writesFile)) return;
+  const trials = drafts
+    .filter(({ action, skipCause }) => action === 'skip' && skipCause === 'work-left-out')
+    .map((draft) => {
+      const trial = newDraft(draft.scope, draft.record);
+      let own: readonly Step[] = [];
+      guard(trial, () => {
+        own = fileStepsOf(playbook, (step) => whyLeftOut(step, playbook, draft.scope) !== null);
+      });
+      return { draft, trial, own };
+    });
+  for (const step of steps) {
+    const asked = trials.filter(({ trial, own }) => trial.action === 'move' && own.includes(step));
+    await previewStep(
+      step,
+      asked.map(({ trial }) => trial),
+      context,
+      (trial, findings) => {
+        for (const finding of findings) if (finding.level !== 'duplicate') decide(trial, finding, step, playbook);
+      },
+    );
+  }
+  for (const { draft, trial } of trials) {
+    if (trial.action !== 'move') draft.notes.push(`no file is written for it: ${trial.reasons.join('; ')}`);
+    else if (trial.calls.some(({ step }) => writesFile(step))) {
+      draft.calls.splice(0, Infinity, ...trial.calls);
+      draft.fileSteps = trial.calls.map(({ step }) => step.id);
     }
   }
 }
@@ -433,13 +495,13 @@ async function previewStep(
   applyFindings: ApplyFindings,
 ): Promise<void> {
   const askedDrafts: Draft[] = [];
-  const calls: Record<string, unknown>[] = [];
+  const calls: Readonly<Record<string, unknown>>[] = [];
   for (const draft of drafts) {
     guard(draft, () => {
       if (whyLeftOut(step, context.playbook, draft.scope) === null) {
         const args = previewArguments(step, draft.scope);
         askedDrafts.push(draft);
-        calls.push(args);
+        calls.push(draft.changedKeys?.applyTo(step, args) ?? args);
       }
     });
   }
@@ -465,8 +527,10 @@ async function previewStep(
   for (const [at, draft] of askedDrafts.entries()) {
     // The gate blocks a key also for a step in `after-each`.
     for (const finding of objections[at] ?? []) decide(draft, finding, step, context.playbook);
-    const stepFindings = findings[at] ?? [];
-    draft.calls.push({ step, args: calls[at] ?? {}, findings: stepFindings });
+    const previewed = { step, args: calls[at] ?? {}, findings: findings[at] ?? [] };
+    const call = draft.changedKeys ? await withChanges(previewed, draft, draft.changedKeys, context) : previewed;
+    const stepFindings = call.findings;
+    draft.calls.push(call);
     const outputs = stepFindings.find((finding) => finding.outputs !== undefined)?.outputs;
     if (outputs !== undefined) {
       const steps = { ...draft.scope.steps, [step.id]: adoptOutputs(outputs, step.target) };
@@ -574,6 +638,7 @@ class EarlierItems {
       draft.reasons.splice(0, draft.reasons.length, reason);
     }
     this.#previous = draft;
+    if (draft.fileSteps !== undefined) this.#takeFiles(candidate, draft);
     if (draft.action !== 'move') return;
     if (draft.there !== null) {
       // A key that is already on the target needs no new id and no new place, but its missing certificates do.
@@ -600,6 +665,20 @@ class EarlierItems {
     if (draft.record?.class === 'private') draft.notes.push(...takePairPlaces(this.#places));
     this.#moves += 1;
     for (const { text } of names) if (!this.#owners.has(text)) this.#owners.set(text, candidate);
+  }
+
+  #takeFiles(candidate: Candidate, draft: Draft): void {
+    const { playbook, targets } = this.#context;
+    const each = draft.calls.map(({ step }) => step);
+    const names = arrivalNames(null, draft.scope, { ...playbook, each }, { targets, files: this.#files });
+    for (const name of names) {
+      const owner = this.#owners.get(name.text);
+      if (owner === undefined) continue;
+      draft.notes.push(`no file is written for it: ${clashText(name, nameInWords(owner))}`);
+      draft.fileSteps = undefined;
+      return;
+    }
+    for (const { text } of names) this.#owners.set(text, candidate);
   }
 }
 

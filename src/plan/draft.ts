@@ -9,6 +9,7 @@ import type { ItemCause } from '../plan-model/causes.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import type { Scope } from '../playbook/model.ts';
 import type { PreviewedCall } from './forecast/predict-call.ts';
+import type { ChangedKeys } from './steps/changed-keys.ts';
 
 /** An item whose action is not decided yet. */
 export interface Draft {
@@ -37,6 +38,9 @@ export interface Draft {
   readonly calls: PreviewedCall[];
   /** The attributes that will differ on the copies of the item's objects. */
   differences: readonly Difference[];
+  /** The attributes that the steps so far have changed. Absent if the playbook changes none. */
+  changedKeys?: ChangedKeys | undefined;
+  fileSteps?: PlanItem['fileSteps'];
   gate?: PlanItem['gate'];
   trust?: PlanItem['trust'];
   isTrustOpen?: PlanItem['isTrustOpen'];

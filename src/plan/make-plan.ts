@@ -11,6 +11,7 @@ import type { KeyRecord } from '../keys/key-record.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { storedWarnings, type Warning } from '../plan-model/causes.ts';
 import { digestDocument, documentDigest, type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
+import { type CountedEffect, effectLines } from '../plan-model/effects.ts';
 import type { KeyList } from '../plan-model/key-list.ts';
 import { PLAN_FORMAT, type Plan, type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
 import { namingLines, workSteps } from '../plan-model/work.ts';
@@ -18,6 +19,7 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Json, Playbook, Scope, Step, Template } from '../playbook/model.ts';
 import { roomWarnings } from './forecast/disk-room.ts';
 import { estimate, fileEstimate } from './forecast/estimate.ts';
+import { leftOutSentences } from './forecast/left-out-items.ts';
 import { sharedNameWarnings } from './forecast/shared-names.ts';
 import { contradictionFindings, type PlanFindings, planFindings, previewAhead } from './plan-findings.ts';
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
@@ -28,6 +30,7 @@ import type { Pin } from './saved/pin.ts';
 import { emptyPlanBlocks } from './selection/missed-keys.ts';
 import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
 import { mayRun, templateReferences } from './steps/preview-arguments.ts';
+import { changesAttributes, previewPreparedChanges } from './steps/preview-changes.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './steps/routes.ts';
 import { previewContext } from './steps/step-preview.ts';
 import { chosenMechanisms } from './wrapping/choose-mechanism.ts';
@@ -52,6 +55,8 @@ export interface MakePlanOptions {
   /** True if the operator has set the input `prefix`, even if to the value of its default. */
   readonly isPrefixGiven?: boolean;
   readonly migration?: string | undefined;
+  /** The name of a device on which the plan must not switch off or destroy any key. */
+  readonly keepsKeysOn?: string | undefined;
   /** Set if the plan may only do what a saved one has promised. */
   readonly pin?: Pin | undefined;
   readonly hold?: Limits['hold'];
@@ -92,7 +97,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const counter = new GroundsCounter();
   const trials = new Trials(options.trials);
   const lines = (steps: Playbook['each']) => steps.map((step) => stepLine(step, devices, playbook, inputs));
-  const context = previewContext({
+  const general = previewContext({
     work: workSteps({ each: lines(playbook.each) }, playbook.each),
     trials,
     playbook,
@@ -113,6 +118,9 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
+  const context = changesAttributes(playbook)
+    ? { ...general, prepared: await previewPreparedChanges(general) }
+    : general;
   const previewItems = async (): ReturnType<typeof planItems> => {
     const pairs = options.expectsMoves === true ? trials.generateAhead(context) : undefined;
     let ahead: Promise<void> | undefined;
@@ -152,7 +160,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const pace = fileEstimate(items, playbook) ?? estimate(summary.move, playbook, context.planScope, devices, shareOf);
   const possibleLines = (steps: Playbook['each']) => lines(steps.filter((step) => mayRun(step, context.planScope)));
   const each = withPartialWork(lines(playbook.each), ways);
-  const effective = effectivePlaybook(playbook, summary.move > 0);
+  const effective = effectivePlaybook(playbook, summary.move > 0 || items.some(({ fileSteps }) => fileSteps));
   const canaries = await moreCanaries(items, context);
   // A source that cannot generate the canary of the playbook may still generate those of the other kinds.
   const hasOwn = findings.canaryBlocks.length === 0 || canaries.length === 0 || !choosesMechanisms(playbook);
@@ -171,6 +179,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const countedEffects = effects.counted(openSteps, effective.canary === null ? 0 : sentCanaries);
   const notable = [
     ...notes,
+    ...leftOutSentences(items, playbook),
     ...sharedNameWarnings(items, countedEffects),
     ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
@@ -208,6 +217,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...(hasOwn ? findings.canaryBlocks : []),
       ...findings.blocks,
       ...contradictions.blocks,
+      ...(options.keepsKeysOn === undefined ? [] : lossesOn(options.keepsKeysOn, countedEffects)),
       ...(around?.blocks ?? []),
       ...emptyPlanBlocks(playbook, { summary, each }),
     ],
@@ -252,6 +262,14 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   };
   const document = digestDocument(head, playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items };
+}
+
+function lossesOn(device: string, effects: readonly CountedEffect[]): readonly string[] {
+  const losses = effects.filter((each) => each.device === device && (each.fate === 'destroyed' || each.switchesOff));
+  return effectLines(losses).map(
+    (line) =>
+      `its playbook would switch off or destroy keys, which migrate never does (${line}); take that step out, and use keyferry retire`,
+  );
 }
 
 /** Marks the work that names the plan, if some items take a way without it. */

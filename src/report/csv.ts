@@ -4,6 +4,7 @@
  */
 
 import type { StoredItem } from '../journal/journal.ts';
+import { destructionsOf, withLastingReason } from '../ledger/lasting-facts.ts';
 import type { Listing } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { type RunRecord, targetOf } from '../standing/run-record.ts';
@@ -79,7 +80,10 @@ export async function* csvReport({
   run,
   plan,
   items,
-}: Pick<RunRecord, 'run' | 'plan' | 'items'>): AsyncIterable<string> {
+  entries,
+}: Pick<RunRecord, 'run' | 'plan' | 'items' | 'entries'>): AsyncIterable<string> {
+  const destructions = destructionsOf({ plan, entries });
   yield csvHeading(REPORT_COLUMNS);
-  for await (const stored of items()) yield csvLine(REPORT_COLUMNS, reportRow(run, stored, plan));
+  for await (const stored of items())
+    yield csvLine(REPORT_COLUMNS, reportRow(run, withLastingReason(stored, plan, destructions), plan));
 }

@@ -99,8 +99,12 @@ export interface PlannedEffect {
   readonly id?: string | null | undefined;
   /** Says who gets the use of the key, and which tags it gets. */
   readonly rights?: string | undefined;
-  /** Describes a change. */
+  /** Describes a change. For an attribute, it has the name and the new value. */
   readonly how?: string | undefined;
+  /** The name of the attribute that a step changes. */
+  readonly attribute?: string | undefined;
+  /** Only if nothing can take the effect back: the reason. */
+  readonly whyFinal?: string | undefined;
   /** True if a condition decides about the effect, and only the run can evaluate it. */
   readonly isUncertain?: true | undefined;
 }
@@ -148,6 +152,10 @@ export interface RunDocument {
   readonly leftovers: readonly Readonly<Record<'device' | 'object' | 'reason', string>>[];
   /** Only if the run left out keys that its playbook asks for. */
   readonly complete?: false | undefined;
+  /** Only at the end of a run and in its report: the keys that it has destroyed beside its other work, if any. */
+  readonly destroyed?: readonly string[] | undefined;
+  /** Only at the end of a run and in its report: the keys whose copies it has not compared, if any. */
+  readonly uncompared?: readonly string[] | undefined;
 }
 
 /** The output of `keyferry status --json`. */
@@ -241,6 +249,12 @@ export interface CheckDocument {
     readonly confirmedFiles: number;
     readonly unconfirmedFiles: number;
     readonly statements: number;
+    /** The uses that playbooks have taken from copies: the number of keys, and the names of the first ones. */
+    readonly takenUses?: readonly {
+      readonly uses: readonly string[];
+      readonly keys: number;
+      readonly names: readonly string[];
+    }[];
     readonly sentences: readonly string[];
   };
   readonly sentence: string;

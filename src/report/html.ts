@@ -6,6 +6,13 @@ import { VERIFY_CHECK } from '../journal/entry.ts';
 import type { StoredItem } from '../journal/journal.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, locatorName } from '../keys/key-record.ts';
+import {
+  destructionsOf,
+  lastingFactsOf,
+  lastingPhrases,
+  makesCopies,
+  withLastingReason,
+} from '../ledger/lasting-facts.ts';
 import { Ledger } from '../ledger/ledger.ts';
 import { addRun } from '../ledger/run-facts.ts';
 import { isMissed, missedCount } from '../plan/selection/missed-keys.ts';
@@ -110,15 +117,16 @@ async function factsOf(record: RunRecord): Promise<KeyFacts> {
     others: new Set(),
     listSha256: '',
   };
+  const destructions = destructionsOf(record);
   /** Passes the keys to the CSV report and collects the facts at the same time, so that the keys are read only once. */
   async function* items(): AsyncIterable<StoredItem> {
     for await (const stored of record.items()) {
-      addKey(found, stored, record.plan);
+      addKey(found, withLastingReason(stored, record.plan, destructions), record.plan);
       yield stored;
     }
   }
   const list = createHash('sha256');
-  for await (const line of csvReport({ run: record.run, plan: record.plan, items })) list.update(`${line}\n`);
+  for await (const line of csvReport({ ...record, items })) list.update(`${line}\n`);
   return { ...found, listSha256: list.digest('hex') };
 }
 
@@ -157,6 +165,8 @@ function sentence(record: RunRecord): string {
       return `The run was rolled back: ${keys(counts.rolledBack ?? 0, noun)} ${undoes === 'files' ? 'have their old content again' : 'lost their results'}${stay === 0 ? '' : `, and ${keys(stay, noun)} stay as they are`}.`;
     if (undoes === 'usage')
       return `The run was rolled back: ${keys(counts.rolledBack ?? 0)} can be used again as before${stay === 0 ? '' : `, and ${keys(stay)} cannot`}.`;
+    if (!makesCopies(plan) && plan.effects?.some(({ attribute }) => attribute !== undefined))
+      return `The run was rolled back for ${keys(counts.rolledBack ?? 0)}${stay === 0 ? '' : `, but not for ${keys(stay)}`}.`;
     const fate = record.leftovers.some(isEnding) ? 'deleted or scheduled for deletion' : 'deleted';
     return `The run was rolled back: the objects that it had created for ${keys(counts.rolledBack ?? 0)} were ${fate}${left}.`;
   }
@@ -364,6 +374,9 @@ async function overviewOfRun(record: RunRecord): Promise<Overview> {
   return overviewOf({ ledger, records: [record], unreadable: [] });
 }
 
+/** The rows of the page name all these keys. */
+const NAMED_LASTING = 5;
+
 export interface HtmlOptions {
   /** The page updates itself while the run continues. */
   readonly isLive?: boolean;
@@ -377,6 +390,7 @@ export async function* htmlReport(
 ): AsyncIterable<string> {
   const { plan, run } = record;
   const found = await factsOf(record);
+  const lasting = lastingPhrases(await lastingFactsOf(record), NAMED_LASTING);
   const overview = isLive ? null : (whole ?? (await overviewOfRun(record)));
   const { failed, others } = found;
   const exceptions = overview === null || others.size === 0 ? '' : exceptionsOf(overview, (name) => others.has(name));
@@ -384,7 +398,7 @@ export async function* htmlReport(
     title: `${plan.title}, run ${run}`,
     banner: simulatedNote(record.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name))[0],
     subtitle: `${plan.title} · ${time(record.startedAt)}`,
-    sentence: sentence(record),
+    sentence: [sentence(record), ...lasting.map((phrase) => `${phrase}.`)].join(' '),
     shares: sharesOf(record),
     sections: [
       ['What needs attention', attentionOf(record, found, overview)],

@@ -2,6 +2,7 @@
 
 import { currentApprovals } from '../approvals/state.ts';
 import type { StoredItem } from '../journal/journal.ts';
+import { type LastingFacts, lastingFactsOf } from '../ledger/lasting-facts.ts';
 import { missedCount } from '../plan/selection/missed-keys.ts';
 import { listingJson } from '../plan-model/key-list.ts';
 import type { PlanHead } from '../plan-model/model.ts';
@@ -35,7 +36,8 @@ export function itemJson(stored: StoredItem, plan?: PlanHead): ReportedItem {
 
 /** The facts for `summaryJson`. */
 export interface RunSummary
-  extends Pick<RunRecord, 'run' | 'state' | 'counts' | 'skippedBy' | 'seconds' | 'leftovers'> {
+  extends Pick<RunRecord, 'run' | 'state' | 'counts' | 'skippedBy' | 'seconds' | 'leftovers'>,
+    Partial<LastingFacts> {
   readonly plan: Partial<Pick<PlanHead, 'document'>>;
 }
 
@@ -58,6 +60,8 @@ export function summaryJson(summary: RunSummary): RunDocument {
     seconds: Math.round(summary.seconds * 1000) / 1000,
     leftovers: summary.leftovers.map(({ device, object, reason }) => ({ device, object, reason })),
     complete: missedCount(summary.plan, summary.skippedBy) === 0 ? undefined : false,
+    destroyed: summary.destroyed?.length ? summary.destroyed : undefined,
+    uncompared: summary.uncompared?.length ? summary.uncompared : undefined,
   };
 }
 
@@ -88,7 +92,7 @@ const sessionJson = (session: WorkSession) => ({
 export async function* jsonReport(record: RunRecord): AsyncIterable<string> {
   const { plan, sessions } = record;
   const head = {
-    ...summaryJson(record),
+    ...summaryJson({ ...record, ...(await lastingFactsOf(record)) }),
     reason: record.reason,
     startedAt: time(record.startedAt),
     version: record.version,

@@ -9,6 +9,7 @@ import { capitalised, namesAndMore } from '../encoding/wording.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { finalSentences, notableDifferences } from '../plan/forecast/highlights.ts';
 import { wavesOf } from '../plan/selection/read-key-list.ts';
+import { oldKeysSentence } from '../plan-model/effects.ts';
 import {
   effectsOfStage,
   type MigrationPlan,
@@ -48,14 +49,15 @@ const countOf = (lines: readonly ObjectLine[], result: Result): number =>
 /** The first sheet has room for this many reasons of each kind. The rows have all of them. */
 const REASONS = 4;
 
-function whatHappens({ head }: MigrationPlan, working: readonly SavedStage[]): Markup {
+function whatHappens({ head, stages }: MigrationPlan, working: readonly SavedStage[]): Markup {
+  const effects = stages.flatMap(({ plan }) => plan.head.effects ?? []);
   const sentences = working.map((stage) => {
     const effects = hasOwnPlaybook(stage.plan.head) ? bullets(effectsOfStage(stage)) : '';
     return html`<li>${stageInWords(stage, head)}${effects}</li>`;
   });
   return html`<p>This plan brings cryptographic keys from the old device ${head.from} to the new device ${head.to}${working.length > 1 ? ', in these stages' : ''}.</p>
 ${sentences.length === 0 ? html`<p>It has nothing to do.</p>` : html`<ol>${sentences}</ol>`}
-<p>No key on ${head.from} is switched off or destroyed. That is a later decision, which this plan does not cover.</p>`;
+<p>${oldKeysSentence(head.from, effects)} To retire the old keys is a later decision, which this plan does not cover.</p>`;
 }
 
 function whatIsFinal(working: readonly SavedStage[]): readonly string[] {

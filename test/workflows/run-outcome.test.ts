@@ -34,7 +34,7 @@ async function ended({
   const run = {
     id: journal.run,
     journal,
-    plan: { each: [] },
+    plan: { prepare: [], each: [], finally: [] },
     playbook: { finally: [] },
     leftovers: { list: () => [] },
     ownObjects: { isSomethingLeft },

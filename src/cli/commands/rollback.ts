@@ -53,7 +53,7 @@ export async function rollback(
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
   return await withRollback(shell, options, run, async ({ items, start }) => {
-    const { keys, staying } = await showRollback(createScreen(shell.io), items, {
+    const tally = await showRollback(createScreen(shell.io), items, {
       run,
       isJson: options.json,
       isShown: !options.json || options.dryRun,
@@ -62,13 +62,14 @@ export async function rollback(
       noun: nounOf(plan),
       owesManifest: owesManifest(record),
     });
+    const [keys, staying] = [[...tally.restorations, ...tally.keys], tally.staying + tally.unrestored];
     const isIdle = keys.length === 0 && !owesManifest(record);
     if (isIdle && staying > 0) {
       if (options.dryRun) return 3;
       throw nothingToRollBack(run);
     }
     if (options.dryRun || isIdle) return 0;
-    const question = keys.length === 0 ? 'Write the manifest?' : `Roll back ${quantity(keys.length, nounOf(plan))}?`;
+    const question = keys.length === 0 ? 'Write the manifest?' : `Roll back ${quantity(tally.undone, nounOf(plan))}?`;
     if (!options.yes) await confirm(shell.io, question, { isEnterYes });
     return (await start(keys, following(shell, options))).exitCode;
   });

@@ -61,7 +61,7 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   const { head, canGo, sentence, groups, problems } = report;
   const { rows, unusedRows, items } = listed;
   await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
-  for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(line);
+  for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(escapeControls(line));
   const { simulated = [] } = head;
   if (simulated.length > 0)
     await screen.result(

@@ -33,6 +33,8 @@ const KINDS = {
 
 const SCHEDULED = { undone: 'will be scheduled for deletion', before: 'is scheduled for deletion or gone' } as const;
 
+const ATTRIBUTES = { undone: 'attributes are restored', stays: 'attributes stay' } as const;
+
 const STATEMENT = { undone: 'statement is withdrawn', before: 'is withdrawn already' } as const;
 
 interface ViewOptions {
@@ -66,7 +68,25 @@ class Tally {
   /** The number of `keys` whose copies are from an earlier run. */
   additions = 0;
 
-  add({ index, stays, isScheduled, isStatement, isAddition }: RollbackItem): void {
+  /** The indexes of the keys that get attributes back. They are not among `keys`. */
+  readonly restorations: number[] = [];
+  /** The number of keys that keep a changed attribute. */
+  unrestored = 0;
+  readonly #names = new Set<string>();
+
+  /** Counts a key once, also if it gets attributes back and loses its copy. */
+  get undone(): number {
+    return this.restorations.length === 0 ? this.keys.length : this.#names.size;
+  }
+
+  add({ index, key, stays, isScheduled, isStatement, isAddition, isRestoration }: RollbackItem): void {
+    // The restorations come first, so a rollback without them keeps no names.
+    if (stays === null && (isRestoration || this.#names.size > 0)) this.#names.add(key);
+    if (isRestoration) {
+      if (stays !== null) this.unrestored += 1;
+      else if (index !== null) this.restorations.push(index);
+      return;
+    }
     if (isAddition && stays === null) this.additions += 1;
     if (isStatement && stays === null) this.statements += 1;
     if (isScheduled) this.isScheduled = true;
@@ -87,7 +107,7 @@ async function showJson(
       tally.add(item);
       return rollbackJson(item, kind);
     });
-    yield `],"summary":${JSON.stringify({ delete: tally.keys.length, stay: tally.staying })}}`;
+    yield `],"summary":${JSON.stringify({ delete: tally.keys.length + tally.restorations.length, stay: tally.staying + tally.unrestored })}}`;
   }
   if (isShown) await resultLines(screen, lines());
   else for await (const item of items) tally.add(item);
@@ -116,6 +136,7 @@ async function showText(
   const limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
   const staying: (readonly Cell[])[] = [];
   const leaving: (readonly Cell[])[] = [];
+  let rows = 0;
   for await (const item of items) {
     tally.add(item);
     const { objects, stays, overridden } = item;
@@ -124,24 +145,39 @@ async function showText(
     const { undone, before } = item.isScheduled ? SCHEDULED : usual;
     const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
     const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
+    const usualWords = {
+      stays: item.isStatement ? 'stays' : stayed,
+      undone: item.isAddition ? 'stays, but loses' : undone,
+    };
+    const words = item.isRestoration ? ATTRIBUTES : usualWords;
+    const paint = isDeleted && !item.isRestoration ? styles.red : styles.green;
+    rows += 1;
     if (stays !== null && staying.length < limit)
-      staying.push([label, paintedCell(item.isStatement ? 'stays' : stayed, styles.yellow), screen.withOptions(stays)]);
-    if (stays === null && leaving.length < limit)
-      leaving.push([
-        label,
-        paintedCell(item.isAddition ? 'stays, but loses' : undone, isDeleted ? styles.red : styles.green),
-        what,
-      ]);
+      staying.push([label, paintedCell(words.stays, styles.yellow), screen.withOptions(stays)]);
+    if (stays === null && leaving.length < limit) leaving.push([label, paintedCell(words.undone, paint), what]);
   }
-  const columns = [LABEL, { title: heading }, { title: 'REASON, OR OBJECTS', wraps: true }];
+  const hasAttributes = tally.restorations.length + tally.unrestored > 0;
+  const columns = [
+    LABEL,
+    { title: hasAttributes ? 'ROLLBACK' : heading },
+    { title: 'REASON, OR OBJECTS', wraps: true },
+  ];
   await showTable(screen, columns, [...staying, ...leaving]);
-  const hidden = tally.keys.length + tally.staying - staying.length - leaving.length;
+  const hidden = rows - staying.length - leaving.length;
   if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
   const sentence = owesManifest && tally.keys.length === 0 ? ONLY_MANIFEST : SUMMARIES[kind](tally, noun);
-  await screen.result(`${sentence}  ${styles.dim(`run ${run}`)}`);
+  const sentences = hasAttributes && tally.keys.length + tally.staying === 0 ? [] : [sentence];
+  await screen.result(`${[...sentences, ...attributeSentences(tally)].join(' ')}  ${styles.dim(`run ${run}`)}`);
   if (tally.keys.length > tally.additions && kind === 'copies')
     await screen.result(IN_USE.map(styles.yellow).join('\n'));
   return tally;
+}
+
+function attributeSentences({ restorations: { length }, unrestored }: Tally): readonly string[] {
+  return [
+    ...(length === 0 ? [] : [`${quantity(length, 'key')} will get attributes back that the run has changed.`]),
+    ...(unrestored === 0 ? [] : [`${quantity(unrestored, 'key keeps', 'keys keep')} a changed attribute.`]),
+  ];
 }
 
 function restoredSummary({ keys, staying, statements }: Tally): string {
@@ -154,7 +190,7 @@ function restoredSummary({ keys, staying, statements }: Tally): string {
   ].join(' ');
 }
 
-function summary({ keys, staying, isScheduled, additions }: Tally, noun: string): string {
+function summary({ keys, staying, isScheduled, additions, restorations }: Tally, noun: string): string {
   if (keys.length + staying === 0) return 'Nothing that this run created is left, so there is nothing to roll back.';
   const left = staying === 0 ? '' : ` ${quantity(staying, `${noun} stays`, `${noun}s stay`)} on the target.`;
   if (keys.length === 0) return `Nothing will be deleted.${left}`;
@@ -165,7 +201,7 @@ function summary({ keys, staying, isScheduled, additions }: Tally, noun: string)
     sentences.push(
       `The copies of ${quantity(additions, noun)} are from an earlier run, and lose only what this run has added.`,
     );
-  return `${sentences.join(' ')}${left} The source ${noun}s are not changed.`;
+  return `${sentences.join(' ')}${left}${restorations.length === 0 ? ` The source ${noun}s are not changed.` : ''}`;
 }
 
 function resultsSummary({ keys, staying }: Tally): string {

@@ -2,6 +2,7 @@
 
 import { count, duration, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
+import { lastingPhrases } from '../../ledger/lasting-facts.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
 import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
 import { factLines, isUnwrittenManifest } from '../../plan-model/facts.ts';
@@ -49,7 +50,10 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   const isGood = state === 'done' && counts.failed + counts.needsAttention === 0 && !isIncomplete;
   const word = isGood ? styles.green(text) : styles.yellow(text);
   const time = `${isOver(state) && !isIncomplete ? 'in' : 'after'} ${duration(result.seconds)}`;
-  const lines = [`${word} ${time}: ${countsText(result, styles)}  ${styles.dim(`run ${run}`)}`];
+  const lasting = lastingPhrases(result, NAMED_LASTING).map((phrase) => styles.yellow(escapeControls(phrase)));
+  const lines = [
+    `${word} ${time}: ${[countsText(result, styles), ...lasting].join(', ')}  ${styles.dim(`run ${run}`)}`,
+  ];
   const trial = workOf(plan).kind === 'try' ? [TRIAL] : [];
   const idle = state === 'done' && !isIncomplete ? nothingLeft(result) : null;
   return [
@@ -65,6 +69,7 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
 }
 
 const NAMED_UNUSABLE = 5;
+const NAMED_LASTING = 3;
 
 function unusableLines({ unusable = [] }: RunResult): string[] {
   if (unusable.length === 0) return [];

@@ -79,6 +79,7 @@ export const SET_USAGE = {
     from: optional({ kind: 'boolean', description: 'The expected value before the change' }),
   }),
   outputs: { key: permanent('key', 'The key') },
+  role: { kind: 'set' },
 } as const;
 
 /**

@@ -1,7 +1,7 @@
 /** An old key needs a compared copy, a receipt or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { formsOfName, hasName } from '../../keys/key-name.ts';
-import { isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
+import { type AttributeName, isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
 import { type Answer, met, open } from '../answers.ts';
@@ -45,9 +45,16 @@ async function sourceOf(copy: CopyAtRisk): Promise<Answer> {
     const { label } = question.planned;
     return open('other-key', `the key "${label}" on ${name} has different key material than when the plan was made`);
   }
+  if (isLockedSince(question.planned, source))
+    return open('only-here', 'its source key can no longer be exported, so nobody could make this copy again');
   if (await isClosedFolder(copy, bound))
     return open('only-here', `the key pair that opens ${name} no longer exists, so this may be the only copy`);
   return met(stays.seen(bound, 'its source key'));
+}
+
+function isLockedSince(planned: KeyRecord, now: KeyRecord): boolean {
+  const hasChanged = (name: AttributeName): boolean => planned.attributes[name] !== now.attributes[name];
+  return planned.exportable && !now.exportable && (hasChanged('extractable') || hasChanged('wrapWithTrusted'));
 }
 
 async function hasOtherMaterial(

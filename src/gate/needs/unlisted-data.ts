@@ -13,6 +13,7 @@ import { type Copy, copiesOf, findSubstitute } from '../find-substitute.ts';
 import type { OldKey } from '../old-key.ts';
 import { RSA_PADDINGS, Samples } from '../samples.ts';
 import { type FoundCopy, type FoundReceipt, placeOf } from '../substitute.ts';
+import { takenInWords } from '../weakness.ts';
 import type { Proof } from '../what-stays.ts';
 import { unreadableRun } from './readable-records.ts';
 
@@ -71,6 +72,12 @@ async function ofMovedKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceipt):
   const holder = substitute.on.bound;
   if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
   if (substitute.kind === 'receipt' && substitute.examined === undefined) return notConcerned('reversible');
+  const reading = old.uses.includes('decrypt') ? 'decrypt' : 'unwrap';
+  if (substitute.taken?.includes(reading)) {
+    const other = context.mayUseKeys ? await readingCopy(key, reading) : undefined;
+    if (other === undefined) return byStatement(key, `its copy ${placeOf(substitute)} ${takenInWords([reading])}`);
+    if (old.record.type !== 'rsa') return met(other);
+  }
   if (isRsaCipher(old.record.type, old.uses)) return await ofMovedRsaKey(key, substitute);
   // A row under `leave` accepts that the copy lacks a use, but says nothing about the data.
   if (key.decision !== undefined && substitute.lost?.some((use) => use === 'decrypt' || use === 'unwrap'))
@@ -185,20 +192,28 @@ function hasOtherFormat(old: OldKey, { adapter }: { readonly adapter: string }):
   return isAesCipher(old.record.type, old.uses);
 }
 
-/** Looks for a further copy that can read the old data, or can be exported for that. */
-async function readingCopy({ context, stays, old, search, substitute }: KeyAtRisk): Promise<Proof | undefined> {
+/**
+ * Looks for a further copy that can read the old data, or can be exported for that. `taken` is the use that a playbook
+ * has switched off. A copy must then have that use itself, unless it is kept for safekeeping.
+ */
+async function readingCopy(
+  { context, stays, old, search, substitute }: KeyAtRisk,
+  taken?: Usage,
+): Promise<Proof | undefined> {
+  const reading: readonly Usage[] = taken === undefined ? ['decrypt', 'unwrap'] : [taken];
   const backup = await context.backups.find(old, substitute);
   if (backup !== undefined) return stays.triedBackup(backup);
   const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound.description));
   for await (const { holder, record } of copiesOf({ ...search, others, ignoresUsers: true })) {
-    if (usesIn(record.attributes, ['decrypt', 'unwrap']).length > 0) return stays.seen(holder, 'a copy that decrypts');
-    if (record.exportable) return stays.seen(holder, 'an exportable copy of it');
+    if (usesIn(record.attributes, reading).length > 0) return stays.seen(holder, 'a copy that decrypts');
+    const isSpare = taken === undefined || stays.escrows.some(({ bound }) => bound === holder);
+    if (record.exportable && isSpare) return stays.seen(holder, 'an exportable copy of it');
   }
   const receipt = await findSubstitute({ ...search, others: others.filter(({ bound }) => carriesKeys(bound.device)) });
   if (receipt.kind !== 'receipt') return undefined;
   // The search returns a receipt without an examination only for the loss of a use.
   if (receipt.examined === undefined) return stays.substitute(receipt);
   const { uses, isExportable } = receipt.examined;
-  const isReading = uses.includes('decrypt') || uses.includes('unwrap') || isExportable;
+  const isReading = reading.some((use) => uses.includes(use)) || isExportable;
   return isReading && !hasOtherFormat(old, receipt.examined) ? stays.substitute(receipt) : undefined;
 }

@@ -6,7 +6,7 @@
 import { isKind } from '../../device/adapter.ts';
 import { isHmacKey } from '../../keys/hmac-hash.ts';
 import { impossibleUses } from '../../keys/idle-uses.ts';
-import { ENCRYPTING, type KeyRecord, type Usage, usesIn } from '../../keys/key-record.ts';
+import { ENCRYPTING, type KeyRecord, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
 import { FINDINGS } from '../../ledger/findings.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { rollbacksOf, switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
@@ -22,11 +22,16 @@ import {
   isFoundKey,
   placeOf,
   recordOfCopy,
+  takenFrom,
 } from '../substitute.ts';
-import { lacking } from '../weakness.ts';
+import { lacking, takenInWords } from '../weakness.ts';
 
 export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
-  return atRisk.what === 'key' ? await usesOfSubstitute(atRisk) : usesOfSource(atRisk);
+  if (atRisk.what !== 'key') return usesOfSource(atRisk);
+  const answer = await usesOfSubstitute(atRisk);
+  const taken = takenFrom(atRisk.substitute);
+  if (answer.state !== 'met' || taken.length === 0) return answer;
+  return { ...answer, taken: { key: shownName(atRisk.old.record), uses: taken } };
 }
 
 async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
@@ -44,6 +49,8 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
     return substitute.examined === undefined
       ? notConcerned('reversible')
       : met(stays.examined(substitute.on.bound, 'a copy with all of them'));
+  const taken = takenFrom(substitute);
+  if (taken.length > 0) return met(stays.seen(substitute.on.bound, `a ${substitute.kind} that ${takenInWords(taken)}`));
   if (substitute.kind === 'successor') return met(stays.seen(substitute.on.bound, 'a successor with all of them'));
   return met(
     stays.seen(
@@ -118,7 +125,7 @@ function needsUse(old: KeyRecord, copy: FoundCopy | FoundReceipt): boolean {
 function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer {
   if (source === null) return notConcerned('no-substitute');
   if (question.switchesOn) return notConcerned('switched-on-again');
-  const lost = usesLostSince(question.planned, source);
+  const lost = usesLostSince(question.planned, source).filter((use) => !question.restoredUses?.includes(use));
   const retirement = outOfService(context.ledger.find(question.planned));
   // The device itself shows whether a key is still switched off, but it shows no statement.
   if (retirement?.how === 'stated')

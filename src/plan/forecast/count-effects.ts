@@ -6,17 +6,25 @@ import { isDeepStrictEqual } from 'node:util';
 import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
 import { isNotYet } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { changeInWords, isRenaming } from '../../keys/attribute-change.ts';
 import { isKeyRef } from '../../keys/key-record.ts';
-import { CANARY, type CountedEffect, type Effect, type ItemEffect } from '../../plan-model/effects.ts';
+import { CANARY, type CountedEffect, type Effect, type ItemEffect, UNKNOWN } from '../../plan-model/effects.ts';
 import { isInContract } from '../../playbook/bind-contracts.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
-import { createdKeys, declaredEffects, existingObject, type NamedObject, type PreviewedCall } from './predict-call.ts';
+import {
+  createdKeys,
+  declaredEffects,
+  existingObject,
+  type NamedObject,
+  type PlannedChange,
+  type PreviewedCall,
+} from './predict-call.ts';
 import { rightsOf } from './rights.ts';
 
-type Context = Pick<PreviewContext, 'playbook' | 'devices' | 'planScope'>;
+type Context = Pick<PreviewContext, 'playbook' | 'devices' | 'planScope' | 'prepared'>;
 type Changeable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 
 /** The effects of the steps for one item, or of those that run once. */
@@ -35,6 +43,8 @@ interface Walk {
 const MAX_RIGHTS = 6;
 const OTHER_RIGHTS = 'other users or tags, which the items of the plan show';
 
+const isNewName = ({ attribute }: Effect): boolean => attribute !== undefined && isRenaming({ name: attribute });
+
 const newWalk = (scope: Scope): Walk => ({ scope, effects: [], keys: new Map(), steps: new Map() });
 
 export class EffectCounter {
@@ -52,9 +62,10 @@ export class EffectCounter {
     this.#context = context;
     this.#temporarySteps = new Set(creating.filter((step) => isAlwaysDeleted(step, playbook, planScope.inputs)));
     this.#transportSteps = new Set(creating.filter((step) => createsTransportKey(step, playbook)));
-    this.#once = newWalk(planScope);
+    const scope = { ...planScope, steps: context.prepared?.steps ?? {} };
+    this.#once = newWalk(scope);
     for (const step of [...playbook.prepare, ...playbook.finally]) {
-      const call = callOf(step, planScope);
+      const call = context.prepared?.calls.get(step) ?? callOf(step, scope);
       if (call !== null) this.#follow(call, this.#once);
     }
   }
@@ -72,6 +83,7 @@ export class EffectCounter {
           : { kind: this.#count({ ...effect, rights: OTHER_RIGHTS }), rights };
       if (effect.name !== label) stored.name = effect.name;
       if (effect.id !== undefined) stored.id = effect.id;
+      if (isNewName(effect)) stored.how = effect.how;
       return stored;
     });
     if (!isDeepStrictEqual(effects, this.#previous)) this.#previous = effects;
@@ -89,8 +101,9 @@ export class EffectCounter {
   }
 
   #count(effect: Effect): number {
-    const { fate, device, what, how, isUncertain, rights } = effect;
-    const text = [fate, device, what, how, isUncertain, rights].join('\n');
+    const { fate, device, what, isUncertain, rights, whyFinal, switchesOff } = effect;
+    const how = isNewName(effect) ? effect.attribute : effect.how;
+    const text = [fate, device, what, how, isUncertain, rights, whyFinal, switchesOff].join('\n');
     let entry = this.#kinds.get(text);
     if (entry === undefined) {
       entry = { kind: this.#kinds.size, counted: { ...effect, count: 0, isOfItems: true } };
@@ -129,7 +142,8 @@ export class EffectCounter {
     const isCertain = !earlier.includes(false) && (step.when === null || isExpressionKnown(step.when, walk.scope));
     walk.steps.set(step.id, isCertain);
     if (step.otherwise === 'skip' && isNotYet(call.args.key)) walk.mayBeSkipped = true;
-    if (step.spec.effect === 'read' || findings.some(({ level }) => level === 'duplicate')) return;
+    const isDone = call.planned === undefined && findings.some(({ level }) => level === 'duplicate');
+    if (step.spec.effect === 'read' || isDone) return;
     const effects = this.#effectsOf(call, walk);
     const rights = rightsOf(call);
     if (rights !== undefined && effects[0] !== undefined) effects[0].rights = rights;
@@ -155,12 +169,13 @@ export class EffectCounter {
   /** If the step creates a key, that key is the first of its effects. */
   #adopt(step: Step, declared: readonly PredictedEffect[], walk: Walk): readonly Changeable<Effect>[] {
     const effects = declared.map(
-      ({ fate, what, how, name = null }): Changeable<Effect> => ({
+      ({ fate, what, how, whyFinal, name = null }): Changeable<Effect> => ({
         fate: fate === 'created' && this.#temporarySteps.has(step) ? 'temporary' : fate,
         device: what === 'file' ? null : this.#deviceOf(step),
         what,
         name,
         how,
+        whyFinal,
       }),
     );
     const [removal] = keyRemovals(step);
@@ -179,7 +194,11 @@ export class EffectCounter {
     });
   }
 
-  #changeOrDestroy({ step, args }: PreviewedCall, argument: string, walk: Walk): readonly Changeable<Effect>[] {
+  #changeOrDestroy(
+    { step, args, planned }: PreviewedCall,
+    argument: string,
+    walk: Walk,
+  ): readonly Changeable<Effect>[] {
     const device = this.#deviceOf(step);
     const created = this.#createdKey(step.with[argument], walk);
     const key = args[argument];
@@ -188,7 +207,10 @@ export class EffectCounter {
       if (created !== undefined) walk.keys.set(`${step.id}.key`, created);
       // The import into an empty key of a service is a part of its creation.
       if (created !== undefined && arrivalOf(step.spec) !== null) return [];
-      return [{ fate: 'changed', device, what, name, how: step.name ?? step.spec.summary }];
+      const changed = { fate: 'changed', device, what, name } as const;
+      if (planned !== undefined) return [{ ...changed, ...attributeEffect(planned, created) }];
+      const switchesOff = step.spec.role?.kind === 'retire' || undefined;
+      return [{ ...changed, how: step.name ?? step.spec.summary, switchesOff }];
     }
     if (created === undefined)
       return this.#isHalfOfOneObject(step.with[argument], walk) ? [] : [{ fate: 'destroyed', device, what, name }];
@@ -210,6 +232,18 @@ export class EffectCounter {
   #isHalfOfOneObject(template: Template | undefined, walk: Walk): boolean {
     return this.#createdKey(template, walk, 'private_key') !== undefined;
   }
+}
+
+/** `created` is set if the run itself creates the key. */
+function attributeEffect(planned: PlannedChange, created: Effect | undefined): Partial<Effect> {
+  const { change, isIdle } = planned;
+  const how = change === null ? `set an attribute that is ${UNKNOWN}` : `set ${changeInWords(change)}`;
+  return {
+    how: isIdle ? `${how}, as it is already` : how,
+    attribute: change?.name,
+    whyFinal: created?.fate === 'temporary' ? undefined : planned.whyFinal,
+    switchesOff: (planned.switchesOff && created === undefined) || undefined,
+  };
 }
 
 /** Returns null if the step does not run. If one of its expressions fails, plan-findings.ts blocks the plan. */

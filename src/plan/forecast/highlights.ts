@@ -6,6 +6,7 @@ import { KeyNotes } from '../../keys/key-notes.ts';
 import { USAGE_ATTRIBUTES } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
+import { finalEffectSentences } from '../../plan-model/effects.ts';
 import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../plan-model/model.ts';
 import { fillsExistingKeys, sourceFate, workOf } from '../../plan-model/work.ts';
 import { differenceSentences } from './differences.ts';
@@ -23,7 +24,7 @@ const isFixedHash = ({ attribute }: CountedDifference): boolean => attribute ===
 /** Returns a sentence for each effect of the plan that cannot be undone, with the input that avoids it. */
 export function finalSentences(head: PlanHead): readonly string[] {
   const { differences = [], inputs, summary } = head;
-  if (summary.move === 0) return [];
+  if (summary.move === 0) return finalEffectSentences(head.effects);
   const [one, many] = workOf(head).kind === 'replace' ? ['successor', 'successors'] : ['copy', 'copies'];
   const copiesOf = (keys: number): string => `The ${keys === 1 ? one : many} of ${quantity(keys, 'key')}`;
   const { isDeleted, text } = sourceFate(head);
@@ -33,6 +34,7 @@ export function finalSentences(head: PlanHead): readonly string[] {
   const losses = groupBy(differences.filter(isLostUse), ({ count, reason }) => `${count}/${reason}`);
   return [
     ...(isDeleted && text !== null ? [text] : []),
+    ...finalEffectSentences(head.effects, isDeleted),
     ...(locked === 0 || fillsExistingKeys(head) ? [] : [`${copiesOf(locked)} can never be exported again.${way}`]),
     ...[...losses.values()].flatMap((group) => {
       const uses = group.map(({ attribute }) => attribute).join(' or ');
@@ -58,6 +60,7 @@ export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string
     if (first === undefined) return [];
     return finalSentences({
       ...first,
+      effects: [first, ...others].flatMap((head) => head.effects ?? []),
       differences: summed([first, ...others].flatMap((head) => head.differences ?? [])),
     });
   });

@@ -1,17 +1,32 @@
 /** Predicts what one call does to a device or to files, from its arguments and its preview. It asks no device. */
 import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
 import { type Finding, isNotYet } from '../../device/adapter.ts';
+import type { AttributeChange } from '../../keys/attribute-change.ts';
 import { isKeyRef, isObjectClass, type KeyClass, type KeyRef, labelText, renamed } from '../../keys/key-record.ts';
 import { OBJECT_NOUNS } from '../../keys/other-object.ts';
 import type { EffectName } from '../../plan-model/effects.ts';
 import type { Step } from '../../playbook/model.ts';
 import { keyRemovals } from '../steps/own-keys.ts';
 
+/** Says what a call of set-attribute means for its key. */
+export interface PlannedChange {
+  /** Null if only the run will know the attribute or its value. */
+  readonly change: AttributeChange | null;
+  /** True if the key has this value already. */
+  readonly isIdle: boolean;
+  /** True if the step may take away a use that the key had before the run. */
+  readonly switchesOff: boolean;
+  /** A sentence that says why nobody can take the change back. */
+  readonly whyFinal: string | undefined;
+}
+
 export interface PreviewedCall {
   readonly step: Step;
   /** Values that only the run will know are `NotYet`. */
   readonly args: Readonly<Record<string, unknown>>;
   readonly findings: readonly Finding[];
+  /** Only for a step that changes an attribute. */
+  readonly planned?: PlannedChange;
 }
 
 export interface NamedObject extends EffectName {

@@ -86,7 +86,10 @@ async function objectionToItem(
   const forecasts: Verdict[] = [];
   for (const earlier of draft.there === null ? stepsBefore(step, playbook, draft.scope) : []) {
     const kind = factOf(earlier, playbook);
-    if (isArrivalFact(kind)) forecasts.push(await gate.judge({ ...question, expected: { kind, to: earlier.target } }));
+    if (!isArrivalFact(kind)) continue;
+    const { attributes } = draft.calls.find((call) => call.step === earlier)?.args ?? {};
+    const taken = usesIn(record.attributes).filter((use) => Reflect.get(Object(attributes), use) === false);
+    forecasts.push(await gate.judge({ ...question, expected: { kind, to: earlier.target, taken } }));
   }
   const best = forecasts.find(({ isBlocked }) => !isBlocked) ?? forecasts[0];
   if (best?.isBlocked) return best.reason;

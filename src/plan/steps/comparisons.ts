@@ -52,7 +52,8 @@ function producerOf(template: Template | undefined, { each, afterEach }: Steps):
   return each.find(({ id }) => id === reference.step) ?? afterEach.find(({ id }) => id === reference.step);
 }
 
-function isSourceKey(template: Template | undefined, playbook: Steps): boolean {
+/** True if the argument is the key of the item, also after steps have changed that key. */
+export function isSourceKey(template: Template | undefined, playbook: Steps): boolean {
   const producer = producerOf(template, playbook);
   if (producer === undefined) return isKeyOfItem(template);
   // An action such as set-attribute returns the key that it has changed.

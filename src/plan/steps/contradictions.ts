@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
 import { whyLeftOut } from './left-out-steps.ts';
-import { createsTransportKey, isKeyOfItem, keyRemovals } from './own-keys.ts';
+import { createsTransportKey, isKeyOfItem, keyRemovals, type Origin, producerIn } from './own-keys.ts';
 import { isExpressionKnown, isTemplateKnown, templateValue } from './preview-arguments.ts';
 
 export interface Contradiction {
@@ -16,12 +16,6 @@ export interface Contradiction {
   readonly sparesFirstItem?: true;
   /** Says what is wrong and what to do. Returns null if the values agree, or if they are not known yet. */
   problem(scope: Scope): string | null;
-}
-
-/** An output of a step. */
-interface Origin {
-  readonly step: Step;
-  readonly output: string;
 }
 
 const stepsOf = (all: Playbook): readonly Step[] => [...all.prepare, ...all.each, ...all.afterEach, ...all.finally];
@@ -48,17 +42,9 @@ const always = (step: Step, problem: string): readonly Contradiction[] => [{ ste
 
 const nameOf = ({ step, output }: Origin): string => `steps.${step.id}.${output}`;
 
-/** Returns undefined unless the argument is exactly one output. */
-function originOf(template: Template | undefined, playbook: Playbook): Origin | undefined {
-  const [reference, ...others] = template?.kind === 'expression' ? template.expression.references : [];
-  if (reference?.kind !== 'step' || others.length > 0) return undefined;
-  const step = stepsOf(playbook).find(({ id }) => id === reference.step);
-  return step && { step, output: reference.output };
-}
-
 /** Returns the step that has wrapped the key which this step takes. */
 const wrapperOf = ({ with: args }: Step, playbook: Playbook): Step | undefined =>
-  originOf(args['wrapped-key'] ?? args['wrapped-keys'] ?? args['wrapped-versions'], playbook)?.step;
+  producerIn(args['wrapped-key'] ?? args['wrapped-keys'] ?? args['wrapped-versions'], playbook)?.step;
 
 /** All adapters use these names for the arguments and outputs with each kind of artifact. */
 const ARTIFACTS = [
@@ -69,7 +55,7 @@ const ARTIFACTS = [
 
 function wrongArtifacts(step: Step, playbook: Playbook): readonly Contradiction[] {
   return ARTIFACTS.flatMap((needed) => {
-    const origin = originOf(step.with[needed.argument], playbook);
+    const origin = producerIn(step.with[needed.argument], playbook);
     if (origin === undefined) return [];
     const { role } = origin.step.spec;
     const output = role?.kind === 'wrap' && role.wrapped === origin.output ? 'wrapped' : origin.output;
@@ -83,7 +69,7 @@ function otherMechanisms(step: Step, playbook: Playbook): readonly Contradiction
   const wrapper = wrapperOf(step, playbook);
   // A step that wraps the key again names the mechanism of its own result.
   if (wrapper === undefined || 'wrapping-key' in step.spec.input.fields) return [];
-  const expecting = originOf(step.with.parameters, playbook)?.step ?? step;
+  const expecting = producerIn(step.with.parameters, playbook)?.step ?? step;
   const [used, expected] = [wrapper.with.mechanism, expecting.with.mechanism];
   if (used === undefined || expected === undefined || isSameText(used, expected)) return [];
 
@@ -108,7 +94,7 @@ const HALVES = [
 
 function wrongHalf(step: Step, playbook: Playbook): readonly Contradiction[] {
   return HALVES.flatMap(({ argument, wrong, right }) => {
-    const origin = originOf(step.with[argument], playbook);
+    const origin = producerIn(step.with[argument], playbook);
     // Some devices keep a pair as one object, which both outputs name.
     if (origin?.output !== wrong || keyRemovals(origin.step).length < 2) return [];
     return always(step, `has ${nameOf(origin)} as its ${argument}; use the ${right} key of that pair`);
@@ -121,7 +107,7 @@ function wrongHalf(step: Step, playbook: Playbook): readonly Contradiction[] {
  */
 function generatorOf(template: Template | undefined, playbook: Playbook): Step | 'key' | undefined {
   if (isKeyOfItem(template)) return 'key';
-  const origin = originOf(template, playbook);
+  const origin = producerIn(template, playbook);
   if (origin === undefined) return undefined;
   const { step, output } = origin;
   const { effect, outputs, role } = step.spec;
@@ -143,7 +129,7 @@ function otherWrappingKey(step: Step, playbook: Playbook): readonly Contradictio
 
 function otherPayload(step: Step, playbook: Playbook): readonly Contradiction[] {
   const wrapper = wrapperOf(step, playbook);
-  const payload = originOf(wrapper?.with.key, playbook);
+  const payload = producerIn(wrapper?.with.key, playbook);
   if (payload === undefined || !isKeyOfItem(step.with.like) || !createsTransportKey(payload.step, playbook)) return [];
   return always(
     step,
@@ -158,11 +144,11 @@ function deletedKeys(step: Step, playbook: Playbook): readonly Contradiction[] {
   const steps = stepsOf(playbook);
   // The argument `like` only describes a key, which need not exist any more.
   const { like: _like, ...args } = step.with;
-  const used = Object.values(args).flatMap((template) => originOf(template, playbook) ?? []);
+  const used = Object.values(args).flatMap((template) => producerIn(template, playbook) ?? []);
 
   return steps.flatMap((deletion) => {
     const { spec, when } = deletion;
-    const key = spec.establishes === 'destroyed' && originOf(deletion.with.key ?? deletion.with.object, playbook);
+    const key = spec.establishes === 'destroyed' && producerIn(deletion.with.key ?? deletion.with.object, playbook);
     if (!key || !used.some((each) => nameOf(each) === nameOf(key))) return [];
     const ifDeleted = (text: string) => (scope: Scope) =>
       when === null || (isExpressionKnown(when, scope) && when.evaluate(scope) === true)

@@ -15,6 +15,21 @@ export function isKeyOfItem(template: Template | undefined): boolean {
   return template.expression.type === 'key' && template.expression.references[0]?.kind === 'key';
 }
 
+/** An output of a step. */
+export interface Origin {
+  readonly step: Step;
+  readonly output: string;
+}
+
+/** Returns undefined unless the argument is exactly one output. */
+export function producerIn(template: Template | undefined, playbook: Playbook): Origin | undefined {
+  const [reference, ...others] = template?.kind === 'expression' ? template.expression.references : [];
+  if (reference?.kind !== 'step' || others.length > 0) return undefined;
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+  const step = steps.find(({ id }) => id === reference.step);
+  return step && { step, output: reference.output };
+}
+
 /** True if the argument is an output of the step. Without `output`, any output counts. */
 export function isOutputOf(template: Template | undefined, step: Step, output?: string): boolean {
   if (template === undefined) return false;

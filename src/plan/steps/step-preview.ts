@@ -19,6 +19,7 @@ import type { Draft } from '../draft.ts';
 import { adoptOutputs } from '../selection/sources.ts';
 import { ChallengedCopies } from '../target/challenged-copies.ts';
 import type { Trials } from '../wrapping/trials.ts';
+import type { PreparedChanges } from './changed-keys.ts';
 import { comparedCopy } from './comparisons.ts';
 import { arrivalDevices, commonFingerprints, type WrappingSteps, writesReceipt } from './routes.ts';
 
@@ -53,6 +54,8 @@ export interface PreviewContext {
   readonly grounds?: GroundsCounter;
   /** Absent if each step reads its file again. */
   readonly fileStates?: FileStates | undefined;
+  /** Absent if the playbook changes no attribute, or if the steps are previewed only to find existing copies. */
+  readonly prepared?: PreparedChanges | undefined;
   /** Contains only the playbook's inputs. */
   readonly planScope: Scope;
   /** The answers of devices for steps that only read. */

@@ -1,10 +1,14 @@
 /** Follows the keys through the steps of a valid playbook, and warns of likely mistakes. It needs no device. */
+
+import { setsAttribute } from '../../device/action-spec.ts';
 import { BUILT_IN_ROLES, COMPARISON } from '../../device/built-in/built-ins.ts';
 import type { Problems } from '../../errors/problems.ts';
+import { changeIn, restrictsExport } from '../../keys/attribute-change.ts';
 import type { Expression, Playbook, Step } from '../../playbook/model.ts';
-import { uncomparedArrival } from './comparisons.ts';
+import { isSourceKey, uncomparedArrival } from './comparisons.ts';
 import { contradictionsIn, problemOf } from './contradictions.ts';
-import { createsTransportKey, isOutputOf, keyRemovals } from './own-keys.ts';
+import { whyTooEarly } from './early-locks.ts';
+import { createsTransportKey, isOutputOf, keyRemovals, producerIn } from './own-keys.ts';
 
 /** A device uses the keys in these arguments. Others, such as `like`, only describe a key of another device. */
 const USED_KEYS = ['key', 'wrapping-key', 'unwrapping-key', 'object', 'attester'];
@@ -14,6 +18,7 @@ export function warnOfSteps(playbook: Playbook, warnings: Problems): void {
   for (const step of steps) {
     warnOfForeignKeys(step, steps, playbook, warnings);
     warnOfSelfComparison(step, warnings);
+    warnOfEarlyLock(step, playbook, warnings);
     if (createsTransportKey(step, playbook)) warnOfKeptKeys(step, steps, warnings);
   }
   const arrival = uncomparedArrival(playbook, { inputs: {}, steps: {} });
@@ -61,6 +66,22 @@ function warnOfSelfComparison(step: Step, warnings: Problems): void {
   const target = expressionOf(step, role.target);
   if (target !== undefined && target.source === expressionOf(step, role.source)?.source)
     warnings.add(target.place, 'this step compares a key with itself, which proves nothing');
+}
+
+/** Only a device can say whether a wrapping key that it already has is trusted. */
+function warnOfEarlyLock(lock: Step, playbook: Playbook, warnings: Problems): void {
+  if (!setsAttribute(lock.spec) || !isSourceKey(lock.with.key, playbook)) return;
+  const [name, value] = [lock.with.name, lock.with.value].map((each) => each?.kind === 'literal' && each.value);
+  const change = lock.with.value?.kind === 'literal' ? changeIn({ name, value }) : null;
+  if (change === null || !restrictsExport(change)) return;
+  const steps = [...playbook.each, ...playbook.afterEach];
+  const hasOwnWrappingKey = steps.some(
+    (step) => producerIn(step.with['wrapping-key'], playbook)?.step.spec.effect === 'create',
+  );
+  if (change.name !== 'extractable' && !hasOwnWrappingKey) return;
+  const isDone = (step: Step): boolean => steps.indexOf(step) < steps.indexOf(lock);
+  const reason = whyTooEarly(change, playbook, { steps, isDone });
+  if (reason !== null) warnings.add(lock.place, `step ${lock.id} (${lock.target}.${lock.action}) ${reason}`);
 }
 
 function warnOfKeptKeys(creator: Step, steps: readonly Step[], warnings: Problems): void {

@@ -59,6 +59,8 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   /** Blocks an item that must wait for an earlier stage of its migration. */
   readonly hold?: Pin['objection'] | undefined;
   readonly certificates?: Limits['certificates'];
+  /** The name of a device on which the plan must not switch off or destroy any key. */
+  readonly keepsKeysOn?: string | undefined;
 }
 
 type Use<Result> = (ready: ReadyRun) => Promise<Result>;
@@ -89,7 +91,7 @@ export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
   options: SessionOptions &
-    Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates'>,
+    Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'keepsKeysOn'>,
   fileStates?: FileStates,
 ): Promise<Plan> {
   const { pin } = options;
@@ -108,6 +110,7 @@ export async function planFor(
       migration: options.migration,
       pin,
       hold: options.hold,
+      keepsKeysOn: options.keepsKeysOn,
       certificates: options.certificates,
       override: options.override,
       onInventory: (keys) => {

@@ -48,9 +48,9 @@ export const nothingToRollBack = (run: string): KeyferryError =>
   });
 
 export function rollbackJson(
-  { key, label, objects, stays, overridden, isScheduled }: RollbackItem,
+  { key, label, objects, stays, overridden, isScheduled, isRestoration }: RollbackItem,
   kind: Work['undoes'],
 ): RollbackDocument['items'][number] {
-  const undo = kind === 'usage' || kind === 'files' ? 'restore' : 'delete';
+  const undo = isRestoration || kind === 'usage' || kind === 'files' ? 'restore' : 'delete';
   return { key, label, action: stays === null ? undo : 'stay', reason: stays, objects, overridden, isScheduled };
 }

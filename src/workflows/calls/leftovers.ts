@@ -37,6 +37,11 @@ export class LeftoverList {
     this.#add({ device, object, reason }, wrappingKey);
   }
 
+  /** Lists an attribute that has not got its earlier value back. */
+  addUnrestored(device: string, object: string, reason: string): void {
+    this.#add({ device, object, reason, cause: 'unrestored' });
+  }
+
   #add(leftover: Leftover, wrappingKey?: LeftWrappingKey): void {
     const { device, object, reason, cause = null } = leftover;
     const name = `${device} ${object}`;

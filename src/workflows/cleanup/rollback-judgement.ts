@@ -9,6 +9,7 @@ import { FILES } from '../../device/built-in/built-ins.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, Verification } from '../../journal/entry.ts';
 import { type StoredItem, targetKeyOf } from '../../journal/journal.ts';
+import { valueIn, withNameOf } from '../../keys/attribute-change.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { isTemplateKnown, namedSteps, previewArguments } from '../../plan/steps/preview-arguments.ts';
@@ -17,16 +18,19 @@ import { onlyCompletesCopy } from '../../plan-model/facts.ts';
 import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import { workOf } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import { readIfThere, refOn } from '../../proof/material.ts';
 import { prove } from '../../proof/prove.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
+import { type ChangedKey, presentName } from '../step/attribute-history.ts';
 import { type MarkingRun, requestFor, sourceFingerprint } from '../step/device-call.ts';
 import { type HistoryRun, reconcileUndo } from '../step/earlier-calls.ts';
 import { type ItemRun, itemContext, readSource } from '../step/item-context.ts';
 import { type GatedRun, whyResultsStay } from '../step/pass-gate.ts';
+import type { Restoration } from '../step/restore-attributes.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
 import { whyFinal } from '../step/undo.ts';
 import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
@@ -44,7 +48,10 @@ export interface RollbackObject {
 
 /** Says which objects the run created for one key, and whether the rollback deletes them or leaves them. */
 export interface RollbackItem {
-  /** The index of the key in the plan of the run, or null for objects that belong to no key. */
+  /**
+   * The index of the key in the plan of the run, or null for objects that belong to no key. The attributes of a key
+   * have an index of their own, below 0.
+   */
   readonly index: number | null;
   readonly key: string;
   readonly label: string;
@@ -62,6 +69,8 @@ export interface RollbackItem {
   readonly isStatement?: true;
   /** True if the copy is from an earlier run and stays, and only what this run has added to it goes. */
   readonly isAddition?: true;
+  /** True if `objects` are attributes of a key that existed before the run, which get their earlier values back. */
+  readonly isRestoration?: true;
 }
 
 /**
@@ -80,6 +89,8 @@ interface RecordedCall {
    * True if a process ended while it deleted the object. The object may be half deleted, so it is not compared again.
    */
   readonly isCutOff: boolean;
+  /** Set if later steps of the run have changed attributes of the key that the call has created. */
+  readonly changed?: ChangedKey;
 }
 
 interface Judgement {
@@ -97,6 +108,10 @@ export interface JudgeOptions {
   readonly isPlan: boolean;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
+  /** Maps `locatorName` to the keys that the run has created under that name, and has changed afterwards. */
+  readonly ownKeys: ReadonlyMap<string, ChangedKey>;
+  /** Maps `locatorName` to the source keys that have other attributes now, and will get their earlier ones back. */
+  readonly restorations?: ReadonlyMap<string, Restoration>;
 }
 
 /**
@@ -105,7 +120,9 @@ export interface JudgeOptions {
  */
 export async function judgeItem(run: JudgedRun, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
   const { item } = stored;
-  const { calls, unclear } = await recordedCalls(run, item, options);
+  const { calls: journalled, unclear } = await recordedCalls(run, item, options);
+  const calls = journalled.map((call) => withLaterChanges(call, options.ownKeys));
+  const restored = restoredSource(item, options);
   const created = calls.filter(
     (call) => isUndoable(call.step.spec) && isKept(call.step, run.playbook) && !wasInPlace(run, call, stored),
   );
@@ -127,10 +144,16 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
   try {
     if (stays === null && !isDeleted) {
       Object.assign(steps, await findKeysAgain(run, recorded, newContext()));
-      const objection = await whyResultsStay(run, item, recorded, { context: newContext(), isRollback: true });
+      const objection = await whyResultsStay(run, item, recorded, {
+        context: newContext(),
+        isRollback: true,
+        restored,
+      });
       if (objection !== null && options.override === undefined) throw new KeyferryError('data-at-risk', objection);
       overridden = objection;
-      if (item.source.kind === 'key' && overridden === null) source = await sourceOf(run, item.source.record);
+      // A source that still lacks its name or its uses cannot be compared. The journal has its fingerprint.
+      if (item.source.kind === 'key' && overridden === null && restored === undefined)
+        source = await sourceOf(run, item.source.record);
       const context = newContext();
       if (!recorded.some(({ isCutOff }) => isCutOff)) {
         creations = await remaining(run, context, recorded);
@@ -166,6 +189,38 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
     context: newContext(),
     creations,
   };
+}
+
+/** Gives the key that a call has created the name that it has at the end of the run. */
+function withLaterChanges(call: RecordedCall, ownKeys: JudgeOptions['ownKeys']): RecordedCall {
+  if (ownKeys.size === 0 || call.step.spec.effect !== 'create') return call;
+  let result = call;
+  for (const [name, key] of Object.entries(call.outputs)) {
+    const changed = isKeyRef(key) ? ownKeys.get(locatorName(key.locator)) : undefined;
+    if (changed === undefined) continue;
+    const outputs = { ...result.outputs, [name]: withNameOf(key, changed.names[0], presentName(changed)) };
+    result = { ...result, outputs, changed };
+  }
+  return result;
+}
+
+function restoredSource({ source }: PlanItem, { restorations }: JudgeOptions) {
+  const { key, changes = [] } = (source.kind === 'key' && restorations?.get(locatorName(source.record.locator))) || {};
+  if (!key || changes.length === 0) return undefined;
+  return { locator: key.locator, uses: changes.filter(({ value }) => value === true).map(({ name }) => name) };
+}
+
+/** The call that has created the key no longer describes it, so the key is compared with the later changes. */
+async function isAsChanged(run: JudgedRun, changed: ChangedKey): Promise<boolean> {
+  const holder = boundDevice(run.devices, changed.holder);
+  const record = await withRetry(run.clock, () => readIfThere(holder, refOn(holder, presentName(changed))));
+  if (record === null) {
+    await requireDevices(run);
+    return false;
+  }
+  const other = changed.attributes.find(({ name, after }) => valueIn(record, name) !== after);
+  if (other === undefined) return true;
+  throw new KeyferryError('key-stale', `it has changed on ${changed.holder} since: ${other.name} is not the same`);
 }
 
 /**
@@ -300,6 +355,7 @@ async function remaining(
 
 /** Returns false if the object no longer exists. */
 async function isUnchanged(run: JudgedRun, context: SequenceContext, call: RecordedCall): Promise<boolean> {
+  if (call.changed !== undefined) return await isAsChanged(run, call.changed);
   const { step, outputs, expectation } = call;
   const { device } = boundDevice(run.targets, step.target);
   const args = previewArguments(step, context.values);

@@ -1,7 +1,8 @@
 /**
  * Rolls back a run that has ended: deletes the objects that it created for its keys, newest first, or switches retired
- * keys on again. `planRollback` only reads. `rollBack` judges each key again right before it deletes anything
- * (rollback-judgement.ts), and never touches a key that the plan did not list.
+ * keys on again. Before that, it restores the attributes that the run has changed. `planRollback` only reads.
+ * `rollBack` judges each key again right before it deletes anything (rollback-judgement.ts), and never
+ * touches a key that the plan did not list.
  */
 
 import type { Outputs } from '../../device/adapter.ts';
@@ -9,12 +10,17 @@ import { inOrder } from '../../device/in-parallel.ts';
 import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
 import type { Journal, StoredItem } from '../../journal/journal.ts';
 import { locatorName } from '../../keys/key-record.ts';
+import { changesAttributes } from '../../plan/steps/preview-changes.ts';
 import { isDeletedAgain } from '../../plan/steps/routes.ts';
+import type { PlanItem } from '../../plan-model/model.ts';
 import { SCHEDULED_WORDS, undoWords } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
+import { type ChangedKey, changedKeysOf } from '../step/attribute-history.ts';
+import type { Restoration } from '../step/restore-attributes.ts';
 import { type UndoRun, undoAll } from '../step/undo.ts';
+import { endChangedItem, planRestorations, restoreAgreed } from './rollback-attributes.ts';
 import { type JudgedRun, type JudgeOptions, judgeItem, objectsOf, type RollbackItem } from './rollback-judgement.ts';
 
 interface RollbackRun extends JudgedRun, UndoRun {
@@ -30,7 +36,14 @@ export async function* planRollback(run: RollbackRun, override: string | undefin
   const prepared = preparedOutputs(run);
   yield* resultsOfPrepare(run, prepared);
   try {
-    for await (const judged of eachItem(run, (stored) => judgeItem(run, stored, { prepared, isPlan: true, override })))
+    const { existingKeys, ownKeys } = await keysOf(run);
+    const restorations = new Map<string, Restoration>();
+    for await (const { restoration, rows } of planRestorations(run, existingKeys, override)) {
+      restorations.set(locatorName(restoration.changed.names[0]), restoration);
+      yield* rows;
+    }
+    const options = { prepared, isPlan: true, override, ownKeys, restorations };
+    for await (const judged of eachItem(run, (stored) => judgeItem(run, stored, options)))
       if (judged !== null) yield judged.item;
   } catch (error) {
     // No state machine runs yet that could pause, so the command ends with the error itself.
@@ -58,11 +71,33 @@ export async function recordRollback(journal: Journal, items: readonly number[],
 export async function rollBack(run: RollbackRun): Promise<void> {
   const { agreedItems, override } = recordedScope(run.journal);
   const prepared = preparedOutputs(run);
+  const { existingKeys, ownKeys } = await keysOf(run);
+  const changedItems = await restoreAgreed(run, existingKeys, { agreedItems, override });
+  const options = { prepared, override, isPlan: false, ownKeys };
   const undo = async (stored: StoredItem): Promise<void> => {
-    if (agreedItems.has(stored.item.index)) await rollBackItem(run, stored, { prepared, override, isPlan: false });
+    const { index } = stored.item;
+    if (agreedItems.has(index)) await rollBackItem(run, stored, options);
+    else if (changedItems.has(index) && (await judgeItem(run, stored, { ...options, isPlan: true })) === null)
+      await endChangedItem(run, stored, changedItems.get(index) ?? []);
   };
   for await (const _ of eachItem(run, undo)) if (run.stop.isInterrupted) throw new Suspension('stopped', null);
   await run.journal.flush();
+}
+
+/** Returns the keys whose attributes the run has changed. */
+async function keysOf(
+  run: RollbackRun,
+): Promise<Pick<JudgeOptions, 'ownKeys'> & { existingKeys: readonly ChangedKey[] }> {
+  const plannedItems = new Map<number, PlanItem>();
+  if (changesAttributes(run.playbook))
+    for await (const { item } of run.journal.items())
+      if (item.source.kind === 'key') plannedItems.set(item.index, item);
+  const keys = changedKeysOf(run, { plannedItems });
+  const own = keys.filter(({ isOwn }) => isOwn);
+  return {
+    existingKeys: keys.filter(({ isOwn }) => !isOwn),
+    ownKeys: new Map(own.map((key) => [locatorName(key.names[0]), key])),
+  };
 }
 
 function recordedScope(

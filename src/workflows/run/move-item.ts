@@ -3,11 +3,11 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { ItemState } from '../../journal/entry.ts';
 import { wipeClearKeys } from '../../keys/clear-key.ts';
+import { fileStepsOf, writesFile } from '../../plan/steps/file-steps.ts';
 import { whyItemIsLeftOut } from '../../plan/steps/left-out-steps.ts';
-import { deletesSource } from '../../plan/steps/routes.ts';
 import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import { workSteps } from '../../plan-model/work.ts';
-import type { Scope, Step } from '../../playbook/model.ts';
+import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { identityOf } from '../../proof/material.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
@@ -18,9 +18,10 @@ import { undoItem } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource } from '../step/item-context.ts';
 import { whyNotMigrated } from '../step/later-edits.ts';
+import { explainsMissingSource, omitPassedReadings } from '../step/passed-readings.ts';
 import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
-import { Sequence } from '../step/step-runner.ts';
+import { leaveOutWork, Sequence } from '../step/step-runner.ts';
 import type { RunContext } from './run-context.ts';
 
 const STATES: Readonly<Record<SequenceOutcome, ItemState>> = {
@@ -64,9 +65,11 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       recordEnd(run, item, { context, ending, failure, openStep: each.find(({ id }) => earlierCalls.has(id)) });
     const contextFor = (source: SequenceContext['source']): SequenceContext =>
       itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
-    const objection = item.source.kind === 'key' ? objectionTo(item.source.record) : null;
+    const objection =
+      item.source.kind === 'key' && item.fileSteps === undefined ? objectionTo(item.source.record) : null;
     if (objection !== null) return { ...(await record(null, 'failed', objection)), isUntouched: true };
     let context: SequenceContext;
+    let isSourceMissing = false;
     try {
       const lasting = run.generation > 1 && earlierCalls.size === 0 ? await keepLastingFailure(run, item) : null;
       if (lasting !== null) return { state: 'needs-attention', error: lasting, isUntouched: true };
@@ -75,19 +78,16 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       if (!(error instanceof KeyferryError)) throw error;
       if (error.scope === 'run') throw suspensionOf(error);
       await requireDevicesAfter(error, run);
-      const deletion = each.findIndex((step) => deletesSource(step) && earlierCalls.has(step.id));
-      if (error.code !== 'key-not-found' || deletion < 0) return await record(null, 'failed', error);
-      // An earlier process began to delete this key. Its checks have passed, and cannot be repeated without the key.
       context = contextFor(null);
-      const checks = each.slice(0, deletion).filter(({ id, spec }) => spec.effect === 'read' && !earlierCalls.has(id));
-      for (const check of checks) context.omitStep(check);
+      if (error.code !== 'key-not-found' || !explainsMissingSource(run, context))
+        return await record(null, 'failed', error);
+      isSourceMissing = true;
     }
+    if (earlierCalls.size > 0) omitPassedReadings(run, context, isSourceMissing);
     // The plan could not know the outputs of `prepare`, and plans of earlier releases have not asked.
-    const reason = whyItemIsLeftOut(work, run.playbook, context.values);
-    if (reason !== null && earlierCalls.size === 0) {
-      context.explain(reason);
-      return await record(context, 'skipped', null);
-    }
+    const reason = item.fileSteps === undefined ? whyItemIsLeftOut(work, run.playbook, context.values) : item.reason;
+    if (reason !== null && [...each, ...afterEach].every((step) => writesFile(step) || !earlierCalls.has(step.id)))
+      leaveOutWork(run.playbook, context, reason, item.fileSteps ?? possibleFileSteps(run.playbook, context));
     if (run.isResumed && earlierCalls.size > 0) context.contest(await run.contestedKeys.doubt(item));
     const verdict = await sequence.walk(run, context).finally(() => {
       // Keys in plaintext stay in memory only as long as they are needed. Keys from the `prepare` block are kept,
@@ -99,6 +99,10 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
     onAnswered();
     return await record(context, verdict, context.failure);
   };
+}
+
+function possibleFileSteps(playbook: Playbook, { values }: SequenceContext): readonly string[] {
+  return fileStepsOf(playbook, (step) => whyItemIsLeftOut([step], playbook, values) !== null).map(({ id }) => id);
 }
 
 /** Treats an item that its migration no longer wants as a cancel would. Returns null if the item is to be finished. */
@@ -161,6 +165,7 @@ async function recordEnd(
     run.observer.notice(`${itemName(item)} is left to the owner of the run: ${reason ?? state}`);
     return { state: 'pending', error };
   }
+  if (state === 'migrated' && verification?.result !== 'same') run.mayHaveUncompared = true;
   const kcv = item.source.kind === 'key' && verification?.result === 'same' ? item.source.record.kcv : null;
   await run.journal.append({
     kind: 'item',

@@ -20,9 +20,10 @@ import type { RunContext } from './run-context.ts';
 
 /**
  * The plan does not move keys that the target already has. But if `keyferry verify` finds that such a key is missing
- * now, the item needs attention, and a retry moves the key.
+ * now, the item needs attention, and a retry moves the key. A skipped item can still have steps that write files.
  */
-export const isToMove = ({ item, isRetried }: StoredItem): boolean => item.action === 'move' || isRetried;
+export const isToMove = ({ item, isRetried }: StoredItem): boolean =>
+  item.action === 'move' || item.fileSteps !== undefined || isRetried;
 
 interface Choice {
   /** Only the items with these indexes. */

@@ -65,6 +65,8 @@ export class RunContext implements RunBasis {
   readonly options: RunOptions;
   readonly creations = new Map<number | null, Creation>();
   readonly unseenCreations: Omit<Creation, 'outputs'>[] = [];
+  /** False as long as this process has finished every item itself, and has compared each copy. */
+  mayHaveUncompared: boolean;
 
   constructor(
     options: RunOptions,
@@ -127,6 +129,7 @@ export class RunContext implements RunBasis {
     this.isResumed = isResumed;
     this.isShared = owned.sharedWork !== undefined;
     this.isHelper = isHelper;
+    this.mayHaveUncompared = isResumed || this.isShared;
     this.limiter = new RateLimiter(this.clock, this.stop.interruption);
     this.waits = new ItemWaits(this);
     this.leftovers = new LeftoverList(journal);

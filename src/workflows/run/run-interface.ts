@@ -7,6 +7,7 @@ import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
 import type { RunStore } from '../../journal/owned-run.ts';
 import type { CurrentMigration } from '../../ledger/current-migration.ts';
+import type { LastingFacts } from '../../ledger/lasting-facts.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -45,7 +46,7 @@ export interface RunObserver {
   notice(text: string, kind?: 'routine'): void;
 }
 
-export interface RunResult {
+export interface RunResult extends Partial<LastingFacts> {
   readonly run: string;
   readonly state: RunState;
   readonly counts: Counts;

@@ -7,6 +7,7 @@ import { allOf } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { RunEnding } from '../../journal/entry.ts';
 import type { InboxMessage } from '../../journal/owned-run.ts';
+import { writesFile } from '../../plan/steps/file-steps.ts';
 import { lockedDevices } from '../../plan/steps/routes.ts';
 import { verbsOf } from '../../plan-model/work.ts';
 import type { GateKeeper } from '../calls/approval-gate.ts';
@@ -234,7 +235,9 @@ export class RunOwner {
    */
   async #hasKeys(): Promise<boolean> {
     if (this.#run.playbook.over === null) return true;
-    if (this.#run.plan.summary.move === 0 && !this.#run.isResumed) return false;
+    const { each, afterEach } = this.#run.playbook;
+    const hasItems = this.#run.plan.summary.move > 0 || [...each, ...afterEach].some(writesFile);
+    if (!hasItems && !this.#run.isResumed) return false;
     for await (const stored of this.#run.journal.items(['pending'])) if (isToMove(stored)) return true;
     return false;
   }

@@ -3,6 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { NOT_USABLE_YET } from '../../keys/generation.ts';
 import { shownName } from '../../keys/key-record.ts';
+import { type LastingFacts, lastingFactsOf } from '../../ledger/lasting-facts.ts';
 import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
 import { HELD } from '../../plan-model/causes.ts';
 import { isUnwrittenManifest } from '../../plan-model/facts.ts';
@@ -32,6 +33,7 @@ async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promis
   const counts = run.journal.counts();
   // After a rollback, the exit code ignores keys that had failed before. Keys that could not be rolled back give exit
   // code 1.
+  if (run.leftovers.list().some(({ cause }) => cause === 'unrestored')) codes.add(1);
   if (state === 'rolled-back')
     return counts.migrated + (counts.replaced ?? 0) + counts.needsAttention > 0 ? 1 : ([...codes][0] ?? 0);
   const isMissingKeys = state === 'done' && missedCount(run.plan, run.journal.skippedBy()) > 0;
@@ -58,6 +60,15 @@ async function unusableKeys({ plan, journal }: RunContext): Promise<readonly str
 /** The end of a run names at most this many missed keys. */
 const SHOWN_MISSED = 20;
 
+async function factsOf(
+  { plan, journal, mayHaveUncompared }: RunContext,
+  isLost: boolean,
+): Promise<Partial<LastingFacts>> {
+  if (isLost) return {};
+  const [entries, items] = [journal.entries.bind(journal), journal.items.bind(journal)];
+  return await lastingFactsOf({ plan, entries, items }, mayHaveUncompared);
+}
+
 export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<RunResult> {
   const { state, seconds, error } = outcome;
   // Without its journal, a run can be neither resumed nor cancelled.
@@ -72,6 +83,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     skippedBy: run.journal.skippedBy(),
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     unusable: await unusableKeys(run),
+    ...(await factsOf(run, isLost)),
     plan: run.plan,
     seconds,
     leftovers: [...run.leftovers.list(), ...shared],

@@ -9,7 +9,7 @@
  * repeated    only if it had no effect.
  */
 
-import { arrivalOf } from '../../device/action-spec.ts';
+import { arrivalOf, setsAttribute } from '../../device/action-spec.ts';
 import type {
   ActionCall,
   Expectation,
@@ -25,7 +25,7 @@ import { isKeyRef } from '../../keys/key-record.ts';
 import { previewEach } from '../../plan/decide-items.ts';
 import { newDraft } from '../../plan/draft.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
-import { isKept, makesCopy } from '../../plan/steps/routes.ts';
+import { deletesSource, isKept, makesCopy } from '../../plan/steps/routes.ts';
 import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/target/challenged-copies.ts';
 import { storedReason } from '../../plan-model/causes.ts';
 import { namedSuccessorIn } from '../../plan-model/key-list.ts';
@@ -94,7 +94,18 @@ export async function changeDevice(
     step: step.id,
     attempt: context.attemptOf(step),
   };
-  await run.journal.append({ kind: 'intent', call, action: step.action, device: step.target, expectation, ...passage });
+  const { verification } = context;
+  const proof = verification !== null &&
+    (setsAttribute(step.spec) || deletesSource(step)) && { verified: verification };
+  await run.journal.append({
+    kind: 'intent',
+    call,
+    action: step.action,
+    device: step.target,
+    expectation,
+    ...passage,
+    ...proof,
+  });
   const request = Object.assign(requestFor(run, step, context, { args, expectation }), examination);
   const creation: Creation = { step, item: context.item, request, source, outputs: null };
   if (run.isShared && step.spec.effect === 'create') run.creations.set(context.item, creation);

@@ -1,6 +1,6 @@
 /** Reads from the journal what earlier processes did for an item or a block. A resumed run goes on from there. */
 
-import { arrivalOf } from '../../device/action-spec.ts';
+import { arrivalOf, setsAttribute } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM, type CallId, type EntryScope } from '../../journal/entry.ts';
@@ -120,6 +120,11 @@ export async function reconcileUndo(
   call: CallId,
   { step, output, of }: { readonly step?: Step; readonly output: string; readonly of?: EarlierCall },
 ): Promise<boolean> {
+  if (step !== undefined && setsAttribute(step.spec)) {
+    // The step runs again, which is right whether or not its attribute was restored.
+    run.journal.note({ kind: 'outcome', call, result: 'unknown', settled: true, outputs: null, error: null });
+    return true;
+  }
   if (of?.state === 'open') {
     // The process ended while it deleted what an unanswered call had left. That call is reconciled again, and the rest
     // is deleted then.

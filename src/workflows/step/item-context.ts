@@ -1,5 +1,6 @@
 /** Creates the context in which the steps for one item of the plan run, and reads its source key. */
 
+import { setsAttribute } from '../../device/action-spec.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../keys/key-record.ts';
@@ -48,10 +49,13 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   const planned = record.locator.fingerprint;
   const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
   const fingerprint = await withRetry(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
-  const isRetired = fingerprint === null && run.playbook.each.some(({ spec }) => spec.role?.kind === 'retire');
+  const isRetired = fingerprint === null && switchesOffUses(run.playbook);
   if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
     const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
     throw new KeyferryError('key-stale', message, { device: settings.name });
   }
   return { ref, fingerprint };
 }
+
+const switchesOffUses = ({ each, afterEach }: Playbook): boolean =>
+  [...each, ...afterEach].some(({ spec }) => spec.role?.kind === 'retire' || setsAttribute(spec));

@@ -35,7 +35,10 @@ export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'd
 }
 
 /** The fields that the gate adds to the intent of a call in the journal. */
-export type Passage = Pick<Extract<Entry, { kind: 'intent' }>, 'compared' | 'stated' | 'overridden'>;
+export type Passage = Pick<
+  Extract<Entry, { kind: 'intent' }>,
+  'compared' | 'stated' | 'overridden' | 'changed' | 'destroys'
+>;
 
 /** The reason for skipping a key, if people have edited the migration so that the key may no longer be retired. */
 export interface Withdrawal {
@@ -94,6 +97,7 @@ export async function passGate(
     if (isItem && loss === 'key' && !verdict.isBlocked && hasOtherUnused(planned, verdict))
       return { withdrawn: 'the statement that it is unused has changed since this run was planned' };
     passage = { ...passage, ...(verdict.isBlocked ? refuse(shownName(record), verdict.reason) : {}) };
+    if (loss === 'key' && record.class !== 'public') passage = { ...passage, destroys: shownName(record) };
     if (step.spec.establishes === 'unused') passage = { ...passage, stated: await statedAbout(run, step, record) };
     else if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
@@ -241,6 +245,13 @@ function createdKeys(results: readonly Undone[], source: KeyRecord): readonly Lo
     .filter((key) => key.class !== 'public' && key.serial !== source.locator.serial);
 }
 
+interface Undoing {
+  readonly context: SequenceContext;
+  readonly isRollback: boolean;
+  /** Set if the rollback first restores attributes of the source key: its present name, and the uses that return. */
+  readonly restored?: { readonly locator: Locator; readonly uses: readonly string[] } | undefined;
+}
+
 /**
  * Asks the gate before the results of these steps are taken back. Returns why they have to stay, or null.
  * `isRollback`: applications may have changed over to the results since the run ended.
@@ -249,7 +260,7 @@ export async function whyResultsStay(
   run: GatedRun,
   { source }: PlanItem,
   results: readonly Undone[],
-  { context, isRollback }: { readonly context: SequenceContext; readonly isRollback: boolean },
+  { context, isRollback, restored }: Undoing,
 ): Promise<string | null> {
   const facts = new Set(results.map(({ step }) => factOf(step, run.playbook)));
   if (isRollback && facts.has('successor'))
@@ -271,7 +282,8 @@ export async function whyResultsStay(
     loss: 'copy',
     isRollback,
     device: sourceRole(run.playbook),
-    planned: source.record,
+    planned: restored === undefined ? source.record : { ...source.record, locator: restored.locator },
+    restoredUses: restored?.uses,
     switchesOn: facts.has('encryption-off') || facts.has('decryption-off') || facts.has('unused'),
     copies: createdKeys(results, source.record),
     opener: isKeyRef(opener) ? opener : undefined,

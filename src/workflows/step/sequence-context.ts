@@ -2,12 +2,14 @@
  * The state of one key, or of one block, while its steps run. Only the methods of `SequenceContext` change it, so this
  * file shows everything that can influence the verdict of a key.
  */
-import { arrivalOf, isUndoable } from '../../device/action-spec.ts';
+import { arrivalOf, isUndoable, setsAttribute } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { CallId, EntryScope, Verification } from '../../journal/entry.ts';
+import { withNameOf } from '../../keys/attribute-change.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
+import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { backoffMs } from '../calls/retry.ts';
@@ -80,6 +82,8 @@ export class SequenceContext {
   readonly #finishedSteps = new Set<string>();
   /** Maps the ids of the steps that are left out to their causes. */
   readonly #leftOutSteps = new Map<string, string>();
+  /** The readings that an earlier process has completed. Their outputs are lost. */
+  readonly #passedSteps = new Set<string>();
   readonly #attempts = new Map<string, number>();
   readonly #existingObjects: CreatedObject[] = [];
   #createdObjects: CreatedObject[] = [];
@@ -90,8 +94,10 @@ export class SequenceContext {
   #reason: string | null = null;
   #target: KeyRef | null = null;
   #isReplaced = false;
+  #isWorkLeftOut = false;
   #doubt: string | null = null;
   #verification: Verification | null = null;
+  #recalledVerification: Verification | null = null;
 
   constructor(seed: ContextSeed) {
     const { scope, item, values, planned, source, earlierCalls = new Map(), chain = NO_CHAIN } = seed;
@@ -158,7 +164,11 @@ export class SequenceContext {
   }
 
   get verification(): Verification | null {
-    return this.#verification;
+    return this.#verification ?? this.#recalledVerification;
+  }
+
+  get isWorkLeftOut(): boolean {
+    return this.#isWorkLeftOut;
   }
 
   isToRun({ id }: Step): boolean {
@@ -170,6 +180,7 @@ export class SequenceContext {
     this.#steps[step.id] = outputs;
     this.#finishedSteps.add(step.id);
     this.#leftOutSteps.delete(step.id);
+    this.#followRenaming(step, outputs);
     if (isUndoable(step.spec)) (isOwn ? this.#createdObjects : this.#existingObjects).push({ step, outputs });
     const arrival = arrivalOf(step.spec);
     const key = arrival === null ? null : outputs[arrival.key];
@@ -182,7 +193,27 @@ export class SequenceContext {
   /** Keeps the result of an earlier process only so that clean-up steps and an undo can find its objects. */
   recallStep(step: Step, outputs: Outputs): void {
     this.#steps[step.id] = outputs;
+    this.#followRenaming(step, outputs);
     if (isUndoable(step.spec)) this.#createdObjects.push({ step, outputs });
+  }
+
+  /** An undo and the journal must know a new key by the name that a later step has given to it. */
+  #followRenaming(step: Step, { key: renamed }: Outputs): void {
+    if (!setsAttribute(step.spec) || !isKeyRef(renamed)) return;
+    const { key: earlier } = previewArguments(step, this.values);
+    if (!isKeyRef(earlier)) return;
+    const follow = <Value>(key: Value): Value => withNameOf(key, earlier.locator, renamed.locator);
+    this.#target = follow(this.#target);
+    this.#createdObjects = this.#createdObjects.map((created) => ({
+      step: created.step,
+      outputs: Object.fromEntries(Object.entries(created.outputs).map(([name, value]) => [name, follow(value)])),
+    }));
+  }
+
+  /** The item will be skipped for this reason. */
+  leaveOutWork(reason: string): void {
+    this.#isWorkLeftOut = true;
+    this.#reason = reason;
   }
 
   /** Leaves out a step before the sequence reaches it. The steps that need its outputs are left out with it. */
@@ -191,8 +222,20 @@ export class SequenceContext {
     this.leaveOut(step, `this process omits step ${step.id}`);
   }
 
+  /** Omits a reading that an earlier process has completed. */
+  passStep({ id }: Step): void {
+    this.#finishedSteps.add(id);
+    this.#passedSteps.add(id);
+    this.leaveOut({ id }, `this process omits step ${id}`);
+  }
+
+  /** True if the step has succeeded, in this process or an earlier one. */
+  hasPassed({ id }: Step): boolean {
+    return id in this.#steps || this.#passedSteps.has(id) || this.#unneededSteps.has(id);
+  }
+
   /** `cause` is a clause that can follow "because". */
-  leaveOut({ id }: Step, cause: string): void {
+  leaveOut({ id }: Pick<Step, 'id'>, cause: string): void {
     this.#leftOutSteps.set(id, cause);
   }
 
@@ -279,6 +322,7 @@ export class SequenceContext {
   }
 
   fail(error: KeyferryError): void {
+    if (this.#isWorkLeftOut) this.#reason = null;
     this.#failure = error;
   }
 
@@ -305,6 +349,11 @@ export class SequenceContext {
   /** This run has created the object itself, so the key belongs to no other run. */
   claim(): void {
     this.#doubt = null;
+  }
+
+  /** An earlier process has compared the copy. The step that has created the copy is recalled after this. */
+  recallVerification(verification: Verification): void {
+    this.#recalledVerification = verification;
   }
 
   recordVerification(verification: Verification): void {

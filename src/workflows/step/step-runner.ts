@@ -9,13 +9,16 @@
  * 6. `judgeFailure` decides what an error means for the key. calls/retry.ts says when a refused call is repeated.
  */
 
+import { setsAttribute } from '../../device/action-spec.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
+import { fileStepsOf } from '../../plan/steps/file-steps.ts';
 import { falseCondition, whyLeftOut, whyWorkIsLeftOut } from '../../plan/steps/left-out-steps.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/steps/preview-arguments.ts';
+import { deletesOnlyTemporaryObjects } from '../../plan/steps/routes.ts';
 import { itemName } from '../../plan-model/model.ts';
-import type { Step } from '../../playbook/model.ts';
+import type { Playbook, Step } from '../../playbook/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { RateLimiter } from '../calls/quotas.ts';
 import { attemptsOf } from '../calls/retry.ts';
@@ -23,6 +26,7 @@ import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';
 import { withTimeout } from '../calls/timeout.ts';
+import { passAttributeChange } from './attribute-step.ts';
 import { sameKey } from './compare-step.ts';
 import { changeDevice } from './device-call.ts';
 import type { EarlierCall } from './earlier-calls.ts';
@@ -62,10 +66,12 @@ export class Sequence {
   readonly #states: SequenceStates;
   readonly #steps: ReadonlyMap<string, Step>;
   readonly #work: readonly Step[];
+  readonly #last: Step | undefined;
 
   constructor({ work = [], ...options }: SequenceOptions, steps: readonly Step[], afterwards: readonly Step[] = []) {
     const ids = (list: readonly Step[]): string[] => list.map((step) => step.id);
     this.#work = work;
+    this.#last = steps.at(-1);
     this.chain = new ValueChain([...steps, ...afterwards]);
     const restarts = new ValueChain(steps).restarts();
     this.#states = sequenceStates({ ...options, steps: ids(steps), after: ids(afterwards), restarts });
@@ -94,19 +100,40 @@ export class Sequence {
     if (effect.do === 'undo') return await undo(run, context);
     const step = this.#steps.get(effect.step);
     if (step === undefined) throw new Error(`the sequence has no step ${effect.step}`);
-    if (effect.do === 'step') return this.#judgeWork(await runStep(run, step, context), step, context);
+    if (effect.do === 'step') return this.#judgeWork(run, await runStep(run, step, context), step, context);
     if (effect.do === 'reconcile') return await reconcileCall(run, step, context);
     await Promise.race([run.clock.sleep(context.retryDelayMs), run.stop.interruption]);
     return 'timer.fired';
   }
 
-  /** No later step may build on work that is left out, for example by deleting the source key. */
-  #judgeWork(event: SequenceEvent, step: Step, context: SequenceContext): SequenceEvent {
-    if (event !== 'step.left-out' || !this.#work.includes(step)) return event;
-    const reason = whyWorkIsLeftOut(this.#work, ({ id }) => context.whyLeftOut(id));
-    if (reason === null) return event;
-    context.explain(reason);
-    return 'work.left-out';
+  /**
+   * No later step may build on work that is left out, for example by deleting the source key. The steps that only
+   * write files still run, so the sequence ends at its last step.
+   */
+  #judgeWork({ playbook }: StepRun, event: SequenceEvent, step: Step, context: SequenceContext): SequenceEvent {
+    if (event === 'step.left-out' && !context.isWorkLeftOut && this.#work.includes(step)) {
+      const reason = whyWorkIsLeftOut(this.#work, ({ id }) => context.whyLeftOut(id));
+      if (reason !== null) leaveOutWork(playbook, context, reason);
+    }
+    const hasEnded = event === 'step.skip' || (step === this.#last && ['step.done', 'step.left-out'].includes(event));
+    return context.isWorkLeftOut && hasEnded ? 'work.left-out' : event;
+  }
+}
+
+/** Omits all remaining steps of an item, except for its clean-up and the steps with the ids in `fileSteps`. */
+export function leaveOutWork(
+  playbook: Playbook,
+  context: SequenceContext,
+  reason: string,
+  fileSteps?: readonly string[],
+): void {
+  const isLeftOut = (step: Step): boolean => context.whyLeftOut(step.id) !== null;
+  const running = fileSteps ?? (context.planned === null ? [] : fileStepsOf(playbook, isLeftOut).map(({ id }) => id));
+  context.leaveOutWork(reason);
+  for (const step of [...playbook.each, ...playbook.afterEach]) {
+    const isCleaning = isCleanUp(step) && step.spec.effect === 'destroy' && deletesOnlyTemporaryObjects(step, playbook);
+    const isToOmit = !running.includes(step.id) && !isCleaning && !context.earlierCalls.has(step.id);
+    if (isToOmit && context.isToRun(step) && !isLeftOut(step)) context.omitStep(step);
   }
 }
 
@@ -170,7 +197,8 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
     if (hasExpired(args, run.clock.now()) && context.renewInputs(step)) return 'step.renew';
     if (step.spec.effect !== 'read') {
-      const passage = await passGate(run, step, context, args);
+      const passage = await (setsAttribute(step.spec) ? passAttributeChange : passGate)(run, step, context, args);
+      if (passage === null) return 'step.left-out';
       if (!('withdrawn' in passage)) return await changeDevice(run, step, context, { args, passage });
       context.explain(passage.withdrawn);
       run.observer.notice(`${context.planned && itemName(context.planned)} stays: ${passage.withdrawn}`);

@@ -6,26 +6,51 @@
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
+import { isRenaming } from '../../keys/attribute-change.ts';
+import { locatorName } from '../../keys/key-record.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
 import { requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import type { SequenceEvent } from '../step/sequence.machine.ts';
 import type { CreatedObject, SequenceContext } from '../step/sequence-context.ts';
+import { changedKeysOf } from './attribute-history.ts';
 import { type GatedRun, whyResultsStay } from './pass-gate.ts';
+import { judgeRestoration, restoreAttributes } from './restore-attributes.ts';
 
-export interface UndoRun extends DeletingRun, GatedRun {
+export interface UndoRun extends DeletingRun, GatedRun, Pick<RunBasis, 'inputs'> {
   readonly leftovers: LeftoverList;
 }
 
 type Undoing = Extract<SequenceEvent, 'undone' | 'undo.failed'>;
 
 export async function undo(run: UndoRun, context: SequenceContext): Promise<Undoing> {
-  const final = whyFinal(run.playbook, new Set(Object.keys(context.steps))) ?? (await whyCopyStays(run, context));
+  const final =
+    whyFinal(run.playbook, new Set(Object.keys(context.steps))) ??
+    (await restoreSource(run, context)) ??
+    (await whyCopyStays(run, context));
   return final === null ? await undoAll(run, context) : await keepInUse(run, context, final);
+}
+
+/** Gives the key of the item its attributes back. Returns null if that has succeeded, or else what has not. */
+async function restoreSource(run: UndoRun, { planned, source, item }: SequenceContext): Promise<string | null> {
+  const own = planned?.source.kind === 'key' ? planned.source.record.locator : source?.ref.locator;
+  if (own === undefined || item === null) return null;
+  const plannedItems = new Map(planned === null ? [] : [[item, planned]]);
+  const changed = changedKeysOf(run, { item, plannedItems }).findLast(
+    ({ names: [first] }) => locatorName(first) === locatorName(own),
+  );
+  if (changed === undefined) return null;
+  // The canary is deleted next, so it only needs its name back.
+  const attributes = item === CANARY_ITEM ? changed.attributes.filter(isRenaming) : changed.attributes;
+  const restoration = await judgeRestoration(run, { ...changed, attributes });
+  const isRestored = await restoreAttributes(run, restoration);
+  if (item === CANARY_ITEM || (isRestored && restoration.stays.length === 0)) return null;
+  return `the run has changed its source key: ${isRestored ? restoration.stays.join('; ') : 'an attribute could not be restored'}`;
 }
 
 /** The source key may have been deleted or replaced since the copy was made, even by an earlier step. */

@@ -22,7 +22,7 @@ export const deleteKey = pkcs11Action({
     pointOfNoReturn: true,
   },
   preview({ profile }, { key }) {
-    if (key?.record?.attributes.destroyable !== false) return [];
+    if (key?.record?.attributes.destroyable !== false || key.changes?.destroyable === true) return [];
     const way = profile.attributeCommand ?? "the vendor's tool if the device allows that";
     return [
       block(

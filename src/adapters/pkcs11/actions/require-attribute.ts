@@ -1,5 +1,6 @@
 /** require-attribute for PKCS#11 tokens. It uses attributes that were read a moment ago, if there are any. */
 import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
+import { asChanged } from '../../../keys/attribute-change.ts';
 import { inWords } from '../../../keys/key-record.ts';
 import { whyNotExportable } from '../objects/key-record.ts';
 import { locate } from '../objects/locate.ts';
@@ -12,7 +13,7 @@ export const requireAttribute = requireAttributeBy<Token>({
       'reading',
       () => `check the ${inWords(ref.locator)}`,
       async () => {
-        const facts = await token.recentFacts(await locate(token, ref), ref.locator.class);
+        const facts = asChanged(await token.recentFacts(await locate(token, ref), ref.locator.class), ref);
         const why = name === 'extractable' && facts.failure !== undefined ? whyNotExportable(facts) : null;
         return why === null ? { value: facts.attributes[name] } : { value: false, why };
       },

@@ -4,6 +4,7 @@ import { blockMechanism, type Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { hasHmacType } from '../../../keys/allowed-losses.ts';
+import { asChanged } from '../../../keys/attribute-change.ts';
 import { inWords, type KeyRef, usageOf } from '../../../keys/key-record.ts';
 import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
@@ -25,12 +26,12 @@ import {
 } from './wrap-checks.ts';
 
 const payloadFacts = async (token: Token, ref: KeyRef): Promise<KeyFacts> =>
-  await token.recentFacts(await locate(token, ref), ref.locator.class);
+  asChanged(await token.recentFacts(await locate(token, ref), ref.locator.class), ref);
 
 /** The facts about a wrapping key are read once, because one wrapping key serves thousands of calls. */
 export async function wrappingFacts(token: Token, ref: KeyRef): Promise<KeyFacts> {
   const handle = await locate(token, ref);
-  return await token.cache.wrappingFacts(handle, () => token.facts(handle, ref.locator.class));
+  return asChanged(await token.cache.wrappingFacts(handle, () => token.facts(handle, ref.locator.class)), ref);
 }
 
 interface WrapRequest {

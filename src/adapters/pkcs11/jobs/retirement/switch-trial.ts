@@ -15,18 +15,28 @@ const TRIALS = new Answers<string | null>();
 /** Returns the error of the device. Returns null if it has switched a use off, or if only the canary can try that. */
 export async function refusalToSwitch(token: Token): Promise<string | null> {
   if (!token.isProbing || token.canSwitchOff === true) return null;
-  return await TRIALS.get(token, '', () => trySwitching(token));
+  return await TRIALS.get(token, '', () => trySwitching(token, [false]));
 }
 
-async function trySwitching(token: Token): Promise<string | null> {
+/** Returns the error of a device that has switched a use off, and not on again. Returns null in all other cases. */
+export async function refusalToRestore(token: Token): Promise<string | null> {
+  return token.isProbing ? await TRIALS.get(token, 'restore', () => trySwitching(token, [false, true])) : null;
+}
+
+/** Gives a use these values in turn. Only a refusal of the last one counts. */
+async function trySwitching(token: Token, values: readonly boolean[]): Promise<string | null> {
   const attributes = [boolAttribute(CKA.MODIFIABLE, true), boolAttribute(CKA.ENCRYPT, true)];
   const [key] = (await attempt(() => temporaryKey(token, { class: 'secret', type: 'aes' }, attributes))) ?? [];
   if (key === undefined) return null;
-  const switchOff = (): Promise<void> =>
-    token.pool.use((session) => token.module.C_SetAttributeValue(session, key, [boolAttribute(CKA.ENCRYPT, false)]));
   try {
-    const answer = await answerOrRefusal(switchOff);
-    return answer instanceof CryptokiError ? ckrName(answer.value) : null;
+    for (const [at, value] of values.entries()) {
+      const template = [boolAttribute(CKA.ENCRYPT, value)];
+      const answer = await answerOrRefusal(() =>
+        token.pool.use((session) => token.module.C_SetAttributeValue(session, key, template)),
+      );
+      if (answer instanceof CryptokiError) return at === values.length - 1 ? ckrName(answer.value) : null;
+    }
+    return null;
   } finally {
     await discard(token, key);
   }

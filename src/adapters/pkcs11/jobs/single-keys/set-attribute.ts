@@ -6,6 +6,7 @@
 import type { ActionResult, Finding, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { key, permanent } from '../../../../device/kit/arguments.ts';
+import { useOf } from '../../../../keys/attribute-change.ts';
 import {
   attributeFromKebab,
   inWords,
@@ -21,6 +22,7 @@ import type { Attribute, Handle } from '../../module/cryptoki.ts';
 import { findByName, locate, lookRepeatedly } from '../../objects/locate.ts';
 import type { ObjectName } from '../../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
+import { refusalToRestore } from '../retirement/switch-trial.ts';
 
 /** Attributes that PKCS#11 allows to change. The device decides which new values it accepts, and from whom. */
 const CHANGEABLE = [
@@ -116,6 +118,15 @@ export const attributeFinding = (name: string, isSet: boolean, key: unknown): re
 
 const cannotChange = (token: Token): string => `${token.name} cannot change attributes of an existing key`;
 
+/** PKCS#11 lets a device refuse to switch a use on again. */
+async function finalityOf(token: Token, { name, value }: Partial<ChangeArguments>): Promise<readonly Finding[]> {
+  if (name === undefined || useOf({ name }) === undefined || value !== false) return [];
+  const refusal = await token.guard('reading', 'test whether a use can be switched on', () => refusalToRestore(token));
+  if (refusal === null) return [];
+  const whyFinal = `${token.name} has refused to switch a use of a throw-away key on again (${refusal})`;
+  return [{ level: 'note', reason: '', whyFinal }];
+}
+
 export const setAttribute = pkcs11Action({
   spec: {
     name: 'set-attribute',
@@ -125,14 +136,16 @@ export const setAttribute = pkcs11Action({
     outputs: {
       key: permanent('key', 'The key, with its new label or id'),
     },
+    role: { kind: 'set' },
   },
   async preview(token, args) {
     if (!token.profile.canSetAttributes) return [block(cannotChange(token))];
-    if (!isEarlierCopy(args)) return [];
+    const finality = await finalityOf(token, args);
+    if (!isEarlierCopy(args)) return finality;
     const change = changeOf(token, args);
     return await token.guard('reading', 'check the keys to change', async () => {
       const { outputs, violations: differences } = await result(token, await locate(token, change.ref), change);
-      return attributeFinding(change.name, differences.length === 0, outputs.key);
+      return [...attributeFinding(change.name, differences.length === 0, outputs.key), ...finality];
     });
   },
   async perform(token, { args }) {

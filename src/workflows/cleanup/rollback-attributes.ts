@@ -1,0 +1,88 @@
+/**
+ * The part of a rollback that restores attributes. It works on keys and not on items, because several items and the
+ * steps that run once can change the same key. A key can get its attributes back although its copy stays.
+ */
+import { inOrder } from '../../device/in-parallel.ts';
+import type { StoredItem } from '../../journal/journal.ts';
+import { changeInWords } from '../../keys/attribute-change.ts';
+import { labelText, locatorDigest, shownName } from '../../keys/key-record.ts';
+import { hasKeptItsCopy } from '../../ledger/run-facts.ts';
+import { addTo } from '../../lists-by-key.ts';
+import type { StopSwitch } from '../calls/stop-switch.ts';
+import { Suspension } from '../calls/suspension.ts';
+import type { ChangedKey } from '../step/attribute-history.ts';
+import { judgeRestoration, type Restoration, restoreAttributes } from '../step/restore-attributes.ts';
+import type { UndoRun } from '../step/undo.ts';
+import type { RollbackItem } from './rollback-judgement.ts';
+
+type RestoringRun = UndoRun & { readonly concurrency: number; readonly stop: StopSwitch };
+
+/** The journal only grows, so a position stands for the same key in every process. The index -1 is the canary's. */
+const indexOf = (position: number): number => -2 - position;
+
+/** Only reads. A key has two rows if some of its attributes are restored and others stay. */
+export function planRestorations(
+  run: RestoringRun,
+  keys: readonly ChangedKey[],
+  override: string | undefined,
+): AsyncIterable<{ readonly restoration: Restoration; readonly rows: readonly RollbackItem[] }> {
+  return inOrder(keys.entries(), run.concurrency, async ([position, changed]) => {
+    const restoration = await judgeRestoration(run, changed, override !== undefined);
+    const [locator] = changed.names;
+    const label = labelText(locator.label) ?? locator.label;
+    const name = label === '' ? shownName({ locator }) : undefined;
+    const row = { index: indexOf(position), key: locatorDigest(locator), label, name, isRestoration: true } as const;
+    const objects = restoration.changes.map(({ history, ...change }) => ({
+      device: history.step.target,
+      object: `set ${changeInWords(change)} again`,
+    }));
+    const overridden = restoration.overridden.length === 0 ? {} : { overridden: restoration.overridden.join('; ') };
+    const rows: RollbackItem[] = objects.length === 0 ? [] : [{ ...row, objects, stays: null, ...overridden }];
+    if (restoration.stays.length > 0) rows.push({ ...row, objects: [], stays: restoration.stays.join('; ') });
+    return { restoration, rows };
+  });
+}
+
+/** Maps each item that has changed attributes to the reasons why some of them are still changed. */
+export async function restoreAgreed(
+  run: RestoringRun,
+  keys: readonly ChangedKey[],
+  { agreedItems, override }: { readonly agreedItems: ReadonlySet<number>; readonly override?: string | undefined },
+): Promise<ReadonlyMap<number | null, readonly string[]>> {
+  const problems = new Map<number | null, string[]>();
+  const restore = async ([position, changed]: [number, ChangedKey]): Promise<void> => {
+    if (run.stop.isInterrupted) return;
+    const judged = await judgeRestoration(run, changed, override !== undefined);
+    const isAgreed = agreedItems.has(indexOf(position));
+    const isClean = await restoreAttributes(run, isAgreed ? judged : { ...judged, changes: [] });
+    const isRestored = isClean && (isAgreed || judged.changes.length === 0);
+    if (!problems.has(changed.item)) problems.set(changed.item, []);
+    for (const reason of judged.stays) addTo(problems, changed.item, reason);
+    if (!isRestored) addTo(problems, changed.item, 'an attribute has not got its earlier value back');
+  };
+  for await (const _ of inOrder(keys.entries(), run.concurrency, restore))
+    if (run.stop.isInterrupted) throw new Suspension('stopped', null);
+  return problems;
+}
+
+/** Records the end of an item for which the run has only changed attributes. */
+export async function endChangedItem(run: UndoRun, stored: StoredItem, problems: readonly string[]): Promise<void> {
+  const { journal, plan } = run;
+  const { state, target, verification, error, item } = stored;
+  if (state !== 'migrated') return;
+  // The ledger takes the copy of a rolled-back item for deleted, unless the run has only completed that copy.
+  const entries = journal.entries.bind(journal);
+  const isUndone =
+    problems.length === 0 &&
+    (target === null || hasKeptItsCopy({ plan, entries }, { ...stored, state: 'rolled-back' }));
+  const restored = 'its attributes are as before the run';
+  const end = isUndone
+    ? ({ state: 'rolled-back', reason: `rolled back: ${restored}`, target: null, verification: null } as const)
+    : {
+        state,
+        reason: problems.length === 0 ? restored : `not rolled back: ${problems.join('; ')}`,
+        target,
+        verification,
+      };
+  await journal.append({ kind: 'item', item: item.index, error, ...end });
+}
