@@ -63,6 +63,8 @@ export interface PredictedEffect {
   readonly how?: string | undefined;
   /** Set if nothing can take the effect back: a sentence without its full stop, for "Cannot be undone". */
   readonly whyFinal?: string | undefined;
+  /** Set for an object that several items may share. The plan counts it as "at most", and `undo` leaves it. */
+  readonly isShared?: true | undefined;
 }
 
 export interface ActionSpec<Input extends ObjectShape = ObjectShape> {

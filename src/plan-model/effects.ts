@@ -24,6 +24,8 @@ export interface EffectKind extends Pick<PredictedEffect, 'what' | 'how' | 'whyF
   readonly attribute?: string | undefined;
   /** True if a key that existed before the run may lose a use. */
   readonly switchesOff?: true | undefined;
+  /** True for a new or changed object that a rollback leaves as it is. */
+  readonly outlastsRollback?: true | undefined;
 }
 
 export type Effect = EffectKind & EffectName;
@@ -52,9 +54,9 @@ export function effectsOfItem(
   return (item.effects ?? []).flatMap(({ kind, name = item.label, id, rights, how }) => {
     const counted = kinds[kind];
     if (counted === undefined) return [];
-    const { fate, device, what, isUncertain, attribute, whyFinal } = counted;
+    const { fate, device, what, isUncertain, attribute, whyFinal, outlastsRollback } = counted;
     const own = { how: how ?? counted.how, isUncertain, rights: rights ?? counted.rights, attribute, whyFinal };
-    return { fate, device, what, name, id, ...own };
+    return { fate, device, what, name, id, ...own, outlastsRollback };
   });
 }
 
@@ -86,9 +88,12 @@ function nameInWords({ name, id }: EffectName): string {
   return id === undefined ? label : `${label}, id ${id ?? UNKNOWN}`;
 }
 
+const nounFor = (what: string, many: number): string =>
+  many === 1 ? what : `${what}${what.endsWith('s') ? 'es' : 's'}`;
+
 function effectInWords(effect: Effect, many: number): string {
   const { what, how, isUncertain, rights, attribute } = effect;
-  const nouns = many === 1 ? what : `${what}${what.endsWith('s') ? 'es' : 's'}`;
+  const nouns = nounFor(what, many);
   const example = `${nameInWords(effect)}${many > 1 && effect.name !== null ? ', …' : ''}`;
   const objects = `${isUncertain ? 'at most ' : ''}${count(many)} ${nouns} (${example})`;
   // Each key can get another name, and `how` has that of the example.
@@ -100,11 +105,33 @@ const NO_WAY_BACK = 'Nobody can bring back what is destroyed';
 
 /** Returns a sentence for each effect that nothing can take back. `isSaid`: the caller names destroyed items itself. */
 export function finalEffectSentences(effects: readonly CountedEffect[] = [], isSaid = false): readonly string[] {
-  return effects.flatMap((effect) => {
+  const final = effects.flatMap((effect) => {
     const isDestruction = effect.fate === 'destroyed' && !(isSaid && effect.isOfItems);
     const why = effect.whyFinal ?? (isDestruction ? NO_WAY_BACK : undefined);
     return why === undefined ? [] : `${headingOf(effect)}: ${effectInWords(effect, effect.count)}. ${why}.`;
   });
+  return [...final, ...keptSentences(effects)];
+}
+
+function keptSentences(effects: readonly CountedEffect[]): readonly string[] {
+  const kept = groupBy(
+    effects.filter(({ outlastsRollback, whyFinal }) => outlastsRollback && whyFinal === undefined),
+    ({ fate, device, what }) => [fate, device, what].join('\n'),
+  );
+  const parts = [...kept.values()].flatMap((alike) =>
+    alike.slice(0, 1).map(({ fate, device, what, name }) => {
+      if (fate === 'unknown') return `the result of ${name} on ${device}`;
+      const counts = alike.map((each) => each.count);
+      // Several steps can change the same objects.
+      const many = fate === 'created' ? counts.reduce((sum, each) => sum + each) : Math.max(...counts);
+      const place = device === null ? '' : ` on ${device}`;
+      const example = name === null ? '' : ` (${name || 'no label'}${many > 1 ? ', …' : ''})`;
+      const objects = `${nounFor(what, many)}${place}${example}`;
+      const number = `${alike.some(({ isUncertain }) => isUncertain) ? 'at most ' : ''}${count(many)}`;
+      return fate === 'created' ? `${number} new ${objects}` : `the change of ${number} ${objects}`;
+    }),
+  );
+  return parts.length === 0 ? [] : [`A rollback keeps ${parts.join('; ')}.`];
 }
 
 /** Says what the effects of a migration's stages mean for the keys of its old device. */
@@ -116,7 +143,9 @@ export function oldKeysSentence(from: string, effects: readonly EffectKind[]): s
     return `A playbook would switch off or destroy keys on ${from}, so its stage is blocked.`;
   const changed = [...new Set(here.flatMap(({ attribute }) => attribute ?? []))];
   const changes = changed.length === 0 ? '' : ` These attributes of its keys are changed: ${changed.join(', ')}.`;
-  return `No key on ${from} is switched off or destroyed.${changes}`;
+  const hasOthers = here.some(({ fate, attribute }) => fate === 'changed' && attribute === undefined);
+  const others = hasOthers ? ` The stages name further changes on ${from}.` : '';
+  return `No key on ${from} is switched off or destroyed.${changes}${others}`;
 }
 
 export const lastingEffectLines: typeof effectLines = (effects = []) =>

@@ -105,6 +105,8 @@ export interface PlannedEffect {
   readonly attribute?: string | undefined;
   /** Only if nothing can take the effect back: the reason. */
   readonly whyFinal?: string | undefined;
+  /** True for a new or changed object that a rollback leaves as it is. */
+  readonly outlastsRollback?: true | undefined;
   /** True if a condition decides about the effect, and only the run can evaluate it. */
   readonly isUncertain?: true | undefined;
 }

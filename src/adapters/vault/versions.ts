@@ -299,11 +299,14 @@ const afterChange = (error: unknown): unknown =>
     ? new KeyferryError(error.code, error.message, { ...error.toRecord(), outcome: 'unknown' })
     : error;
 
+const NO_SINGLE_DELETION = 'Vault deletes no single version';
+
 const addVersions = action({
   spec: {
     name: 'add-versions',
     summary: 'Give a key the versions that its source has got since the key arrived. Vault cannot remove them again',
-    predict: ({ key: ref }, { isMissing }) => (isMissing ? [changes('key', ref, 'Add its later versions')] : []),
+    predict: ({ key: ref }, { isMissing }) =>
+      isMissing ? [{ ...changes('key', ref, 'Add its later versions'), whyFinal: NO_SINGLE_DELETION }] : [],
     effect: 'change',
     input: object({
       key: key('The key from import-versions'),

@@ -11,6 +11,7 @@ import { isKeyRef } from '../../keys/key-record.ts';
 import { CANARY, type CountedEffect, type Effect, type ItemEffect, UNKNOWN } from '../../plan-model/effects.ts';
 import { isInContract } from '../../playbook/bind-contracts.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
+import { outlastsRollback } from '../steps/lasting-steps.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
@@ -53,6 +54,7 @@ export class EffectCounter {
   readonly #temporarySteps: ReadonlySet<Step>;
   readonly #transportSteps: ReadonlySet<Step>;
   readonly #kinds = new Map<string, { readonly kind: number; readonly counted: Changeable<CountedEffect> }>();
+  readonly #ofNewKeys = new WeakSet<Effect>();
   readonly #namedRights = new Set<string>();
   #previous: readonly ItemEffect[] = [];
 
@@ -74,7 +76,8 @@ export class EffectCounter {
   addItem(label: string, calls: readonly PreviewedCall[], scope: Scope): readonly ItemEffect[] {
     const walk = newWalk(scope);
     for (const call of calls) this.#follow(call, walk);
-    const effects = walk.effects.map(({ effect }): ItemEffect => {
+    const effects = walk.effects.map(({ step, effect }): ItemEffect => {
+      this.#markIfKept(effect, step, calls);
       const { rights } = effect;
       if (rights !== undefined && this.#namedRights.size < MAX_RIGHTS) this.#namedRights.add(rights);
       const stored: Changeable<ItemEffect> =
@@ -93,6 +96,7 @@ export class EffectCounter {
   /** `steps` are those of `prepare` and `finally` that have something to do. */
   counted(steps: readonly Step[], canaries: number): readonly CountedEffect[] {
     const once = this.#once.effects.filter(({ step }) => steps.includes(step));
+    for (const { step, effect } of once) this.#markIfKept(effect, step, []);
     return [
       ...[...this.#kinds.values()].map(({ counted }) => counted),
       ...once.map(({ effect }) => ({ ...effect, count: 1, isOfItems: false })),
@@ -100,10 +104,18 @@ export class EffectCounter {
     ];
   }
 
+  /** The change of a key that the run creates shares the fate of that key. */
+  #markIfKept(effect: Changeable<Effect>, step: Step, calls: readonly PreviewedCall[]): void {
+    if (effect.fate === 'temporary' || effect.fate === 'destroyed' || this.#ofNewKeys.has(effect)) return;
+    if (outlastsRollback(step, calls, this.#context.playbook)) effect.outlastsRollback = true;
+  }
+
   #count(effect: Effect): number {
     const { fate, device, what, isUncertain, rights, whyFinal, switchesOff } = effect;
     const how = isNewName(effect) ? effect.attribute : effect.how;
-    const text = [fate, device, what, how, isUncertain, rights, whyFinal, switchesOff].join('\n');
+    const text = [fate, device, what, how, isUncertain, rights, whyFinal, switchesOff, effect.outlastsRollback].join(
+      '\n',
+    );
     let entry = this.#kinds.get(text);
     if (entry === undefined) {
       entry = { kind: this.#kinds.size, counted: { ...effect, count: 0, isOfItems: true } };
@@ -146,8 +158,10 @@ export class EffectCounter {
     if (step.spec.effect === 'read' || isDone) return;
     const effects = this.#effectsOf(call, walk);
     const rights = rightsOf(call);
+    const isOfNewKey = step.spec.effect === 'change' && this.#createdKey(step.with.key, walk) !== undefined;
     if (rights !== undefined && effects[0] !== undefined) effects[0].rights = rights;
     for (const effect of effects) {
+      if (isOfNewKey && effect.device !== null) this.#ofNewKeys.add(effect);
       if (!isCertain || walk.mayBeSkipped) effect.isUncertain = true;
       walk.effects.push({ step, effect });
     }
@@ -169,13 +183,15 @@ export class EffectCounter {
   /** If the step creates a key, that key is the first of its effects. */
   #adopt(step: Step, declared: readonly PredictedEffect[], walk: Walk): readonly Changeable<Effect>[] {
     const effects = declared.map(
-      ({ fate, what, how, whyFinal, name = null }): Changeable<Effect> => ({
+      ({ fate, what, how, whyFinal, isShared, name = null }): Changeable<Effect> => ({
         fate: fate === 'created' && this.#temporarySteps.has(step) ? 'temporary' : fate,
         device: what === 'file' ? null : this.#deviceOf(step),
         what,
         name,
         how,
         whyFinal,
+        isUncertain: isShared,
+        outlastsRollback: isShared,
       }),
     );
     const [removal] = keyRemovals(step);

@@ -8,6 +8,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { CANARY_ITEM } from '../../journal/entry.ts';
 import { isRenaming } from '../../keys/attribute-change.ts';
 import { locatorName } from '../../keys/key-record.ts';
+import { isFinalChange } from '../../plan/steps/lasting-steps.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
@@ -97,9 +98,7 @@ export async function undoAll(run: UndoRun, context: SequenceContext): Promise<U
  * `steps` contains the ids of the steps that have run.
  */
 export function whyFinal({ each }: Pick<Playbook, 'each'>, steps: ReadonlySet<string>): string | null {
-  const isFinal = ({ id, spec }: Step): boolean =>
-    steps.has(id) && spec.effect === 'change' && spec.pointOfNoReturn === true;
-  const step = each.find(isFinal);
+  const step = each.find((candidate) => steps.has(candidate.id) && isFinalChange(candidate));
   if (step === undefined) return null;
   return `step ${step.id} (${step.target}.${step.action}) cannot be undone, so everything that the run created for this key stays`;
 }

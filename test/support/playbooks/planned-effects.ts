@@ -10,7 +10,11 @@ import type { PlaybookFixture } from './playbook-fixture.ts';
 /** Maps `PLACE: NAME` to one text for each object with that name. */
 type Snapshot = ReadonlyMap<string, readonly string[]>;
 
-export async function snapshotOf(fixture: PlaybookFixture, plan: PlanDocument): Promise<Snapshot> {
+export async function snapshotOf(
+  fixture: PlaybookFixture,
+  plan: PlanDocument,
+  isRolledBack = false,
+): Promise<Snapshot> {
   const objects = new Map<string, string[]>();
   const add = (subject: string, text: string): void => {
     objects.set(subject, [...(objects.get(subject) ?? []), text].sort());
@@ -21,6 +25,8 @@ export async function snapshotOf(fixture: PlaybookFixture, plan: PlanDocument): 
   for (const [device, { adapter, state = '', region }] of Object.entries(devicesOf(fixture))) {
     if (adapter !== 'kms' || !plan.devices.some(({ name }) => name === device)) continue;
     for (const key of await keysInKms(join(fixture.dir, state), Date.now, region)) {
+      // A rollback can only schedule the deletion of a KMS key, and the plan warns of that.
+      if (isRolledBack && key.state === 'PendingDeletion') continue;
       add(`${device}: ${key.label}`, key.state + key.print);
       for (const alias of key.aliases) add(`${device}: ${alias}`, key.id);
     }
@@ -55,18 +61,28 @@ function promisesOf(fixture: PlaybookFixture, plan: PlanDocument): readonly Prom
     const { adapter, state = '', path: folder } = devices[device] ?? {};
     if (adapter === 'parcel') return [{ effect, subject: `file: ${folder}/`, isGroup: true }];
     const place = adapter === 'kms' ? device : join(fixture.dir, state);
-    if (what === 'certificate chain') return [{ effect, subject: `${place}: certificate `, isGroup: true }];
+    // Vault keeps a chain as a part of its key.
+    if (what === 'certificate chain' && adapter === 'vault') return [{ effect, subject: `${place}: `, isGroup: true }];
+    if (what === 'certificate chain' || what === 'issuer chain')
+      return [{ effect, subject: `${place}: certificate `, isGroup: true }];
     const kind = ['certificate', 'user'].includes(what) ? `${what} ` : '';
     return [{ effect, subject: `${place}: ${kind}${name ?? ''}`, isGroup: name === null }];
   });
 }
 
+interface Comparison {
+  readonly plan: PlanDocument;
+  readonly before: Snapshot;
+  readonly isComplete?: boolean;
+  readonly isRolledBack?: boolean;
+}
+
 /** Returns each change that the plan has not shown. With `isComplete`, also each new object that has not appeared. */
 export async function surprises(
   fixture: PlaybookFixture,
-  { plan, before, isComplete = true }: { plan: PlanDocument; before: Snapshot; isComplete?: boolean },
+  { plan, before, isComplete = true, isRolledBack = false }: Comparison,
 ): Promise<readonly string[]> {
-  const after = await snapshotOf(fixture, plan);
+  const after = await snapshotOf(fixture, plan, isRolledBack);
   const promises = promisesOf(fixture, plan);
   const groups = promises.filter(({ isGroup }) => isGroup);
   const named = promises.filter(({ isGroup }) => !isGroup);
@@ -88,7 +104,7 @@ export async function surprises(
       found.push(`${subject}: ${old.length} before and ${now.length} after, but the plan adds ${growth}`);
   }
   for (const { effect, subject } of isComplete ? groups : [])
-    if (effect.fate === 'created' && !changed.some((each) => each.startsWith(subject)))
+    if (effect.fate === 'created' && !effect.isUncertain && !changed.some((each) => each.startsWith(subject)))
       found.push(`${subject}: no ${effect.what} was created`);
   return found;
 }

@@ -148,7 +148,12 @@ export const importCertificates = pkcs11Action({
     name: 'import-certificates',
     followsNewName: true,
     summary: 'Create the certificates of a key that the device does not have yet',
-    predict: ({ like }, { isMissing }) => (isMissing ? [creates('certificate chain', like)] : []),
+    predict: ({ like, certificates }, { isMissing }) => {
+      if (!isMissing) return [];
+      const hasIssuers = isCertificates(certificates) && certificates.issuers !== undefined;
+      const issuers = { ...creates('issuer chain', like), isShared: true } as const;
+      return [creates('certificate chain', like), ...(hasIssuers ? [issuers] : [])];
+    },
     effect: 'create',
     input: object({
       certificates: artifact(isCertificates, 'The certificates from export-certificates'),

@@ -7,7 +7,7 @@
 import type { Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, blocks, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
-import { leavesNothing } from '../../../device/kit/predictions.ts';
+import { changes, leavesNothing } from '../../../device/kit/predictions.ts';
 import { object, optional, required, withDefault } from '../../../schema/shape.ts';
 import {
   type DeviceLog,
@@ -201,6 +201,7 @@ export const acknowledgeLog = yubihsmAction({
   spec: {
     name: 'acknowledge-log',
     summary: 'Free the entries of the audit log that were read. The device deletes them',
+    predict: () => [{ ...changes('audit log', undefined, 'Free its entries'), whyFinal: 'The device deletes them' }],
     effect: 'change',
     pointOfNoReturn: true,
     input: object({

@@ -1,6 +1,7 @@
 /** register-quorum-key registers the public key with which an officer signs quorum tokens. */
 
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
+import { changes } from '../../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../../schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 
@@ -11,6 +12,7 @@ export const registerQuorumKey = adminAction({
   spec: {
     name: 'register-quorum-key',
     summary: 'Register the public quorum key of the admin in admin-pin',
+    predict: () => [changes('user', undefined, 'Register a quorum key for the admin')],
     effect: 'create',
     input: object({
       'public-key': required(path('PEM file of the public key, RSA-2048')),

@@ -5,6 +5,7 @@
 
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
+import { changes } from '../../../../device/kit/predictions.ts';
 import { object, required } from '../../../../schema/shape.ts';
 import { isFields } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
@@ -43,6 +44,7 @@ export const setQuorumValue = adminAction({
   spec: {
     name: 'set-quorum-value',
     summary: 'Set the number of officers who must approve',
+    predict: ({ service: name }) => [changes('quorum value', name, 'Set the number of approvals')],
     effect: 'change',
     input: object({
       service: service(['user', 'quorum']),

@@ -5,6 +5,7 @@
  */
 
 import { ABSENT, applied, blocks, done, note } from '../../../../device/kit/action.ts';
+import { changes } from '../../../../device/kit/predictions.ts';
 import { object, optional, withDefault } from '../../../../schema/shape.ts';
 import { ToolRefusal } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
@@ -52,6 +53,7 @@ export const syncRepair = adminAction({
   spec: {
     name: 'sync-repair',
     summary: 'Make the HSMs of a simulated cluster equal again',
+    predict: () => [changes('cluster', undefined, 'Copy the state of one HSM to the others')],
     effect: 'change',
     input: object({
       from: optional({
