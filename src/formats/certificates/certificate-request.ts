@@ -11,7 +11,8 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { KeyAttributes } from '../../keys/key-record.ts';
 import { certificateFields } from './certificate-fields.ts';
 import { COPIED, isCopied } from './extensions.ts';
-import { extension, hex, namePart, oid, type Signature, usageExtension, withSignature } from './x509-parts.ts';
+import { nameFromText } from './name-text.ts';
+import { extension, hex, oid, type Signature, usageExtension, withSignature } from './x509-parts.ts';
 
 /** Says for whom the new certificate is requested, and what it should allow. */
 export interface RequestedIdentity {
@@ -50,13 +51,7 @@ export function identityFromText({ subject, names, label, attributes, isRsa }: I
     .filter(Boolean)
     .map(generalName);
   return {
-    // A name begins with its last part in text, and with its first part in DER (RFC 4514 §2.1).
-    subject: derElement(
-      TAG.SEQUENCE,
-      ...partsOf(subject)
-        .map(([type, value]) => nameAttribute(type, withLabel(value)))
-        .toReversed(),
-    ),
+    subject: nameFromText(subject, label),
     extensions: [
       usageExtension(attributes, isRsa),
       ...(alternativeNames.length === 0
@@ -64,55 +59,6 @@ export function identityFromText({ subject, names, label, attributes, isRsa }: I
         : [extension(COPIED['alternative names'], derElement(TAG.SEQUENCE, ...alternativeNames))]),
     ],
   };
-}
-
-/**
- * Types of name attributes: object identifier (contents, hex) and string type. RFC 4514 §3, RFC 4519 and RFC 5280
- * appendix A.1.
- */
-export const NAME_TYPES: Readonly<Record<string, readonly [oid: string, tag: number]>> = {
-  CN: ['550403', TAG.UTF8_STRING],
-  O: ['55040a', TAG.UTF8_STRING],
-  OU: ['55040b', TAG.UTF8_STRING],
-  C: ['550406', TAG.PRINTABLE_STRING],
-  ST: ['550408', TAG.UTF8_STRING],
-  L: ['550407', TAG.UTF8_STRING],
-  STREET: ['550409', TAG.UTF8_STRING],
-  SERIALNUMBER: ['550405', TAG.PRINTABLE_STRING],
-  EMAILADDRESS: ['2a864886f70d010901', TAG.IA5_STRING],
-  UID: ['0992268993f22c640101', TAG.UTF8_STRING],
-  DC: ['0992268993f22c640119', TAG.IA5_STRING],
-};
-
-const noName = (why: string): KeyferryError =>
-  new KeyferryError(
-    'argument-invalid',
-    `the subject is not an X.500 name such as "CN=shop.example, O=Example, C=CH": ${why}`,
-  );
-
-/** Splits `CN=a, O="b, c"` into its types and values. A backslash or double quotes keep a comma in a value. */
-function partsOf(text: string): (readonly [type: string, value: string])[] {
-  const parts = text.match(/(?:\\.|"(?:\\.|[^"\\])*"|[^,"\\])+/gs) ?? [];
-  if (parts.join(',') !== text) throw noName(`"${text}" has an empty part or an open quotation mark`);
-  return parts.map((part) => {
-    const [, type, value] = /^\s*([A-Za-z]+)\s*=\s*(\S.*?)\s*$/s.exec(part) ?? [];
-    if (type === undefined || value === undefined) throw noName(`"${part.trim()}" is not of the form TYPE=VALUE`);
-    const quoted = /^"(.*)"$/s.exec(value)?.[1] ?? value;
-    return [type.toUpperCase(), quoted.replaceAll(/\\(.)/gs, '$1')];
-  });
-}
-
-function nameAttribute(type: string, value: string): Uint8Array {
-  const [digits, tag] = Object.hasOwn(NAME_TYPES, type) ? (NAME_TYPES[type] ?? []) : [];
-  if (digits === undefined || tag === undefined) {
-    throw noName(`it has the type ${type}, but keyferry supports only ${Object.keys(NAME_TYPES).join(', ')}`);
-  }
-  if (type === 'C' && !/^[A-Za-z]{2}$/.test(value))
-    throw noName(`C must be a country code of two letters, not "${value}"`);
-  const isFit =
-    tag === TAG.UTF8_STRING || (tag === TAG.IA5_STRING ? /^[ -~]+$/ : /^[A-Za-z0-9 '()+,./:=?-]+$/).test(value);
-  if (!isFit) throw noName(`${type} may not contain all characters of "${value}"`);
-  return namePart(digits, value, tag);
 }
 
 /** Tags of GeneralName (RFC 5280 §4.2.1.6). */

@@ -1,7 +1,8 @@
 /** Compares the names in certificates, whatever their encoding, and puts them into words. */
 import { contentOf, elementsOf } from '../../encoding/der.ts';
-import { NAME_TAGS, NAME_TYPES } from './certificate-request.ts';
+import { NAME_TAGS } from './certificate-request.ts';
 import { dottedOid, hexOf } from './extensions.ts';
+import { escapedValue, NAME_TYPES, textOfValue } from './name-text.ts';
 
 export interface Comparable {
   /** Two values with the same form mean the same. */
@@ -9,20 +10,7 @@ export interface Comparable {
   readonly words: string;
 }
 
-const TELETEX_STRING = 0x14;
-const UNIVERSAL_STRING = 0x1c;
-const BMP_STRING = 0x1e;
 const DIRECTORY_NAME = 0xa4;
-
-function textOf(der: Uint8Array): string {
-  const bytes = Buffer.from(contentOf(der));
-  if (der[0] === TELETEX_STRING) return bytes.toString('latin1');
-  if (der[0] === BMP_STRING) return bytes.swap16().toString('utf16le');
-  if (der[0] !== UNIVERSAL_STRING) return bytes.toString('utf8');
-  let text = '';
-  for (let at = 0; at < bytes.length; at += 4) text += String.fromCodePoint(bytes.readUInt32BE(at));
-  return text;
-}
 
 /** A file from outside must not send control characters to a terminal. */
 const printable = (text: string): string => text.replaceAll(/[\p{Cc}\p{Cf}]/gu, '?');
@@ -45,13 +33,16 @@ export function distinguishedName(der: Uint8Array): Comparable & { readonly comm
   };
 }
 
-function attributeIn(attribute: Uint8Array): Comparable & Readonly<Record<'name' | 'text', string>> {
+function attributeIn(
+  attribute: Uint8Array,
+): Comparable & { readonly name: string; readonly text?: string | undefined } {
   const [oid = attribute, value = attribute] = elementsOf(attribute);
   const type = hexOf(contentOf(oid));
   const name = Object.keys(NAME_TYPES).find((each) => NAME_TYPES[each]?.[0] === type) ?? dottedOid(type);
-  const text = textOf(value);
+  const text = textOfValue(value);
+  if (text === undefined) return { name, text, form: `${type}#${hexOf(value)}`, words: `${name}=#${hexOf(value)}` };
   const form = `${type}=${text.normalize('NFKC').toLowerCase().trim().replaceAll(/\s+/g, ' ')}`;
-  return { name, text, form, words: `${name}=${printable(text)}` };
+  return { name, text, form, words: `${name}=${escapedValue(text)}` };
 }
 
 /** Reads a GeneralName (RFC 5280 §4.2.1.6). */
