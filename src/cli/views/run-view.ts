@@ -61,6 +61,7 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...trial,
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
+    ...missedLines({ plan, missed: result.unrenewed?.first ?? [] }, result.unrenewed?.count ?? 0, styles),
     ...unusableLines(result).map((line) => styles.yellow(line)),
     ...leftoverLines(result.leftovers, styles),
     ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
@@ -97,7 +98,11 @@ function defaultLines({ leftOutByDefault, inputs }: RunResult['plan'], styles: S
   return [styles.yellow(`The default of prefix, ${prefix}, has left out ${quantity(leftOutByDefault, 'key')}.`)];
 }
 
-function missedLines({ plan, missed = [] }: RunResult, total: number, styles: Styles): string[] {
+function missedLines(
+  { plan, missed = [] }: Pick<RunResult, 'plan' | 'missed'>,
+  total: number,
+  styles: Styles,
+): string[] {
   if (total === 0) return [];
   return [
     styles.red(`${quantity(total, nounOf(plan))} ${total === 1 ? 'was' : 'were'} not ${verbsOf(plan).not}:`),

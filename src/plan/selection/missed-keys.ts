@@ -6,7 +6,7 @@
 import { isAlreadyThere, type StoredItem } from '../../journal/journal.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import type { PlanHead } from '../../plan-model/model.ts';
-import { nounOf, verbsOf } from '../../plan-model/work.ts';
+import { fillsExistingKeys, nounOf, verbsOf } from '../../plan-model/work.ts';
 import type { Playbook } from '../../playbook/model.ts';
 
 type RecordedItem = Pick<StoredItem, 'item' | 'state' | 'reason'>;
@@ -35,6 +35,23 @@ export async function missedKeys<Item extends RecordedItem>(
   if (limit === 0 || !asksForAll(plan)) return missed;
   for await (const stored of skipped) if (isMissed(plan, stored) && missed.push(stored) === limit) break;
   return missed;
+}
+
+/** A renewal names the keys that it skips, because their material still expires. The run is complete without them. */
+export async function unrenewedKeys<Item extends RecordedItem>(
+  plan: PlanHead,
+  skipped: AsyncIterable<Item>,
+  limit: number,
+): Promise<{ readonly count: number; readonly first: readonly Item[] }> {
+  const first: Item[] = [];
+  let count = 0;
+  if (asksForAll(plan) || !fillsExistingKeys(plan)) return { count, first };
+  for await (const stored of skipped) {
+    if (isAlreadyThere(stored)) continue;
+    count += 1;
+    if (first.length < limit) first.push(stored);
+  }
+  return { count, first };
 }
 
 /** Returns why a plan must not run at all. A run that asks for all keys names those that it leaves out, and fails. */

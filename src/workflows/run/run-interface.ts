@@ -55,6 +55,8 @@ export interface RunResult extends Partial<LastingFacts> {
   readonly missed?: readonly StoredItem[];
   /** The names of the keys that got their material, and still lack the material of another generation. */
   readonly unusable?: readonly string[];
+  /** The keys that a renewal has skipped. */
+  readonly unrenewed?: { readonly count: number; readonly first: NonNullable<RunResult['missed']> };
   /** The steps and the playbook of the plan. They decide which words people see. */
   readonly plan: Pick<PlanHead, 'each'> &
     Partial<Pick<PlanHead, 'document' | 'inputs' | 'leftOutByDefault' | 'migration'>>;

@@ -4,7 +4,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { NOT_USABLE_YET } from '../../keys/generation.ts';
 import { shownName } from '../../keys/key-record.ts';
 import { type LastingFacts, lastingFactsOf } from '../../ledger/lasting-facts.ts';
-import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
+import { missedCount, missedKeys, unrenewedKeys } from '../../plan/selection/missed-keys.ts';
 import { HELD } from '../../plan-model/causes.ts';
 import { isUnwrittenManifest } from '../../plan-model/facts.ts';
 import { fillsExistingKeys } from '../../plan-model/work.ts';
@@ -82,6 +82,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     counts: run.journal.counts(),
     skippedBy: run.journal.skippedBy(),
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
+    unrenewed: await unrenewedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     unusable: await unusableKeys(run),
     ...(await factsOf(run, isLost)),
     plan: run.plan,
