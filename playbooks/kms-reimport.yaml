@@ -31,6 +31,10 @@ inputs:
     enum: [ask, expires, never]
     default: ask
     description: "for keys that have lost their material, because KMS no longer says whether it was to expire; ask: the plan blocks them"
+  allow_disabled:
+    type: boolean
+    default: false
+    description: "also renews disabled KMS keys. AWS KMS may refuse that, or may enable them; false: such keys are skipped"
   cut_over_prefix:
     type: string
     default: ""
@@ -56,6 +60,12 @@ each:
       alias: "${{ inputs.alias_prefix + key.plain_name.substring(inputs.generation == '' ? 0 : size(inputs.generation) + 1) }}"
       earlier-alias: "${{ inputs.alias_prefix + key.plain_label.substring(inputs.generation == '' ? 0 : size(inputs.generation) + 1) }}"
       like: "${{ key }}"
+  # An import may enable a key that somebody has disabled on purpose.
+  - name: Skip the key if it is disabled in KMS
+    do: account.require-not-disabled
+    when: "!inputs.allow_disabled"
+    with: { key: "${{ steps.kms_key.key }}" }
+    otherwise: skip
   - id: parameters
     do: account.get-import-parameters
     with:
@@ -86,6 +96,7 @@ each:
           parameters: "${{ steps.parameters.parameters }}"
           expires: "${{ inputs.expires }}"
           lost: "${{ inputs.lost }}"
+          allow-disabled: "${{ inputs.allow_disabled }}"
   - when: key.class == "private"
     steps:
       - id: wrapped_pair
@@ -100,9 +111,10 @@ each:
           parameters: "${{ steps.parameters.parameters }}"
           expires: "${{ inputs.expires }}"
           lost: "${{ inputs.lost }}"
+          allow-disabled: "${{ inputs.allow_disabled }}"
   # A key that was rotated works only when all its materials are back.
   - do: account.check-usable
-    with: { key: "${{ steps.kms_key.key }}", if-complete: true }
+    with: { key: "${{ steps.kms_key.key }}", if-complete: true, if-enabled: true }
 
   # Only if you want another alias for the key. The alias is never taken from another source unless replace_alias is true.
   - do: account.point-alias

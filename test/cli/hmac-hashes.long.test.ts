@@ -1,14 +1,12 @@
 /** An HMAC key gets the hash of its applications in AWS KMS, or its old key stays needed. */
 import { randomBytes } from 'node:crypto';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { CKK } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { MigrationDocument } from '../../src/report/documents.ts';
 import { KMS_TARGET, withHmacKeys } from '../support/kms/hmac-keys.ts';
-import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
-import { CREDENTIALS, serveBuiltKms } from '../support/kms/kms-service-served.ts';
+import { servedTarget } from '../support/kms/served-target.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 import { sized } from '../support/runner/sizes.ts';
-import { folderOfTest } from '../support/runner/test-folders.ts';
 import { prepareYubiHsm } from '../support/yubihsm/working-keys.ts';
 
 const lines = (inputs = '', more = ''): string =>
@@ -106,23 +104,9 @@ test('a YubiHSM names its hashes, so only the one that KMS lacks needs a confirm
 test.each(sized([false], [true, false]))(
   'the advice for a wrong hash leads to a new KMS key (exportable: %s)',
   async (isExportable) => {
-    const served = await serveBuiltKms(['--port', '0', '--signatures', 'off'], { cwd: folderOfTest() });
-    for (const [name, value] of Object.entries(CREDENTIALS)) vi.stubEnv(name, value);
-    onTestFinished(async () => {
-      vi.unstubAllEnvs();
-      await served.stop('SIGTERM');
-    });
-    const { url = '', region } = served.facts;
-    const call = (operation: string, input: object): Promise<Response> => {
-      const headers = { 'X-Amz-Target': `TrentService.${operation}`, 'Content-Type': 'application/x-amz-json-1.1' };
-      return fetch(url, { method: 'POST', headers, body: JSON.stringify(input) });
-    };
+    const { entry, call } = await servedTarget();
     const mac = { KeyId: 'alias/keyferry/tokens', MacAlgorithm: 'HMAC_SHA_256', Message: 'aGk=' };
-    const target = { adapter: 'kms', driver: 'aws', region, endpoint: url, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE };
-    const fixture = await withHmacKeys(
-      [{ label: 'tokens', bytes: 64, isExportable }],
-      `  target: ${JSON.stringify(target)}\n`,
-    );
+    const fixture = await withHmacKeys([{ label: 'tokens', bytes: 64, isExportable }], entry);
     fixture.describe(lines());
     await fixture.migrate(4);
 

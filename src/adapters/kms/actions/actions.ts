@@ -34,6 +34,7 @@ import { pointAlias } from './point-alias.ts';
 import { refuseOtherMaterial } from './refuse-other-material.ts';
 import { replicateKey } from './replicate-key.ts';
 import { requireAttribute } from './require-attribute.ts';
+import { requireNotDisabled } from './require-not-disabled.ts';
 import { requireSuccessor } from './require-successor.ts';
 import { restoreAlias } from './restore-alias.ts';
 import { rotateKey } from './rotate-key.ts';
@@ -44,6 +45,7 @@ export const KMS_ACTIONS = tableOf<KmsConnection>([
   findKey,
   neverRewrapsInside(),
   requireAttribute,
+  requireNotDisabled,
   requireSuccessor,
   getAttributes,
   describeKmsKey,

@@ -12,6 +12,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { newKeyPair } from '../../../keys/new-key-pair.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { isDisabled } from '../disabled-keys.ts';
 import { NOT_READY, publicKeyOf } from '../fingerprints.ts';
 import { hasMaterial } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';
@@ -136,6 +137,10 @@ export const checkUsable = kmsAction({
         kind: 'boolean',
         description: 'true: a key that still lacks other materials is not tested, and the result says so',
       }),
+      'if-enabled': optional({
+        kind: 'boolean',
+        description: 'true: a disabled key is not tested, and the result says so',
+      }),
     }),
     outputs: {
       method: { type: 'string', lifetime: 'run', description: 'functional, or why the key was not tested' },
@@ -144,10 +149,12 @@ export const checkUsable = kmsAction({
     deviceCalls: { DescribeKey: 1 },
     role: { kind: 'prove', method: 'method', strength: 'strength' },
   },
-  async perform(kms, { args: { key: ref, 'if-complete': ifComplete } }) {
+  async perform(kms, { args: { key: ref, 'if-complete': ifComplete, 'if-enabled': ifEnabled } }) {
     const lost = ifComplete === true ? await countLost(kms, ref) : 0;
     if (lost > 0) return done({ method: `${NOT_USABLE_YET}: ${lost} more to import`, strength: 'none' });
-    if (!(await roundTrip(kms, ref, await describeKey(kms, ref)))) {
+    const metadata = await describeKey(kms, ref);
+    if (ifEnabled === true && isDisabled(metadata)) return done({ method: 'not tested: disabled', strength: 'none' });
+    if (!(await roundTrip(kms, ref, metadata))) {
       throw kms.fail('verification-failed', `the ${inWords(ref.locator)} cannot reverse its own operation.`);
     }
     return done({ method: 'functional', strength: 'none' });

@@ -13,6 +13,7 @@ import { isImportParameters } from '../../../keys/import-parameters.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { refuseDisabled } from '../disabled-keys.ts';
 import { isNamed } from '../errors.ts';
 import { currentExpiry } from '../expiry.ts';
 import { checkImport, type Import, sameMaterial, sendImport } from '../import-call.ts';
@@ -36,6 +37,7 @@ async function confirm(
   const what = inWords(ref.locator);
   // Without material there is nothing to compare, and this import would be the first one.
   if (ready === undefined) throw kms.fail('device-refused', `the ${what} has no material to compare with.`);
+  refuseDisabled(kms, ref, ready);
   const [current = ready] = materialId === undefined ? await materialsOf(kms, ready) : [];
   const material = materialId === undefined ? current : await materialNamed(kms, ready, materialId);
   if (material === undefined) throw kms.fail('device-refused', `the ${what} has no material ${materialId}.`);

@@ -10,9 +10,10 @@ import { isForPlaces } from '../../../keys/place-values.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required } from '../../../schema/shape.ts';
 import { kmsAction } from '../connection.ts';
+import { refuseDisabled } from '../disabled-keys.ts';
 import { expiresOn, parseExpiry } from '../expiry.ts';
 import { checkImport, sendImport } from '../import-call.ts';
-import { inWords } from '../locate.ts';
+import { describeKey, inWords } from '../locate.ts';
 import { type RemoteReplica, replicasOf } from '../replicas.ts';
 import { hasImported, rotationOf } from '../rotation.ts';
 import { IMPORT_FIELDS } from './import-key-material.ts';
@@ -56,6 +57,7 @@ export const importIntoReplicas = kmsAction({
       const request = { ref: replica.ref, parameters, wrapped };
       checkImport(replica.kms, request);
       await waitForId(replica, id);
+      refuseDisabled(replica.kms, replica.ref, await describeKey(replica.kms, replica.ref));
       const extra = { ImportType: 'EXISTING_KEY_MATERIAL', KeyMaterialId: id } as const;
       await sendImport(replica.kms, request, expiresOn(parseExpiry(expires)), extra);
     }

@@ -14,6 +14,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import { isWrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, optional } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { disabledFindings, refuseDisabled } from '../disabled-keys.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import {
   currentExpiry,
@@ -82,6 +83,7 @@ interface ImportArguments {
   readonly expires?: string;
   readonly lost?: ExpiryIfLost;
   readonly description?: string;
+  readonly 'allow-disabled'?: boolean;
 }
 
 /** `nowMs` is 0 for an earlier import, because its expiry date may have passed since. Throws `argument-invalid`. */
@@ -99,10 +101,6 @@ function expiryNotes({ expiry, lost }: ExpiryRequest): readonly Finding[] {
   return [note(`its material expires ${expiryInWords(expiry)}; renew it before then with kms-reimport`)];
 }
 
-/**
- * Tells the plan how a renewal changes the expiry of an existing key, or whether the key already has the material and
- * the expiry that the import would give it.
- */
 export async function previewImport(
   kms: KmsConnection,
   args: ImportArguments & { readonly key?: KeyRef },
@@ -111,6 +109,21 @@ export async function previewImport(
   const { key } = args;
   if (key === undefined) return expiryNotes(asked);
   const metadata = await describeKey(kms, key);
+  const findings = await materialFindings(kms, key, metadata, asked);
+  const isNeedless = findings.some(({ level }) => level === 'duplicate');
+  return isNeedless ? findings : [...disabledFindings(kms, key, metadata, args['allow-disabled']), ...findings];
+}
+
+/**
+ * Tells the plan how a renewal changes the expiry of an existing key, or whether the key already has the material and
+ * the expiry that the import would give it.
+ */
+async function materialFindings(
+  kms: KmsConnection,
+  key: KeyRef,
+  metadata: KeyMetadata,
+  asked: ExpiryRequest,
+): Promise<readonly Finding[]> {
   const materials = await materialsOf(kms, metadata).catch((error: unknown) => {
     if (isDenied(error)) return null;
     throw error;
@@ -167,6 +180,10 @@ export const IMPORT_FIELDS = {
     pattern: '^[a-zA-Z0-9:/_\\s.-]{1,256}$',
     description: 'Description of the material. Only for symmetric keys',
   }),
+  'allow-disabled': optional({
+    kind: 'boolean',
+    description: 'true: also imports into a disabled key. AWS KMS may refuse that, or may enable the key',
+  }),
 } as const;
 
 export const IMPORT_OUTPUTS: Readonly<Record<string, OutputSpec>> = {
@@ -178,6 +195,7 @@ export const IMPORT_OUTPUTS: Readonly<Record<string, OutputSpec>> = {
 export async function importWrapped(kms: KmsConnection, args: ImportArguments, request: Import): Promise<ActionResult> {
   const { earlierMaterial: _, ...ref } = request.ref;
   const before = await describeKey(kms, ref);
+  if (args['allow-disabled'] !== true) refuseDisabled(kms, ref, before);
   const described =
     args.description !== undefined && isSymmetric(before) ? { KeyMaterialDescription: args.description } : {};
   const materials = await materialsOf(kms, before);

@@ -14,6 +14,7 @@ import type { KeyRef } from '../../../keys/key-record.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { refuseDisabled } from '../disabled-keys.ts';
 import { isNamed } from '../errors.ts';
 import { currentExpiry } from '../expiry.ts';
 import { sameMaterial, sendImport } from '../import-call.ts';
@@ -112,6 +113,7 @@ export const refuseOtherMaterial = kmsAction({
     if (!isRawMaterial(ready)) {
       throw kms.fail('capability-missing', `the ${what} is asymmetric: compare its public key instead.`);
     }
+    refuseDisabled(kms, ref, ready);
     const { spki, parameters } = await fetchParameters(kms, ref, WAY);
     const [current = ready] = await materialsOf(kms, ready);
     try {

@@ -1,0 +1,36 @@
+/** Serves the simulated AWS KMS for one test, so that the test can call it as an administrator does. */
+import { onTestFinished, vi } from 'vitest';
+import { folderOfTest } from '../runner/test-folders.ts';
+import { NO_QUOTAS, SETTLED_AT_ONCE } from './kms-route-files.ts';
+import { CREDENTIALS, serveBuiltKms } from './kms-service-served.ts';
+
+export interface ServedTarget {
+  /** The entry `target` of a devices file. */
+  readonly entry: string;
+  call(operation: string, input: object): Promise<Response>;
+  /** Returns the metadata of the key that keyferry has created for this label. */
+  describe(label: string): Promise<{ KeyId: string; KeyUsage: string; KeyState: string; ValidTo?: number }>;
+}
+
+export async function servedTarget(): Promise<ServedTarget> {
+  const served = await serveBuiltKms(['--port', '0', '--signatures', 'off'], { cwd: folderOfTest() });
+  for (const [name, value] of Object.entries(CREDENTIALS)) vi.stubEnv(name, value);
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    await served.stop('SIGTERM');
+  });
+  const { url = '', region } = served.facts;
+  const call: ServedTarget['call'] = (operation, input) => {
+    const headers = { 'X-Amz-Target': `TrentService.${operation}`, 'Content-Type': 'application/x-amz-json-1.1' };
+    return fetch(url, { method: 'POST', headers, body: JSON.stringify(input) });
+  };
+  const target = { adapter: 'kms', driver: 'aws', region, endpoint: url, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE };
+  return {
+    entry: `  target: ${JSON.stringify(target)}\n`,
+    call,
+    async describe(label) {
+      const answer = await call('DescribeKey', { KeyId: `alias/keyferry/${label}` });
+      return JSON.parse(await answer.text()).KeyMetadata;
+    },
+  };
+}
