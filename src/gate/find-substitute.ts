@@ -7,7 +7,7 @@
 import { carriesKeys } from '../device/abilities.ts';
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { type ExaminedCopy, whyStale } from '../device/receipts.ts';
-import { idleUses } from '../keys/idle-uses.ts';
+import { neededUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
 import { UNSPENT_USES } from '../keys/restrictions.ts';
 import type { Arrival } from '../ledger/entry.ts';
@@ -230,7 +230,7 @@ async function judgeCandidate(
 
 /** Compares the uses, users and restrictions of a copy with those of the old key, wherever that copy was read. */
 function compareUses(old: OldKey, copy: KeyState, users: readonly string[], allowed: readonly string[]) {
-  const uses = old.uses.filter((use) => !idleUses(old.record).includes(use));
+  const uses = neededUses(old.record, old.uses, 'copy');
   const expected = { uses, restrictions: old.record.restrictions, lostUsers: users };
   return { weakness: weaknessOf(copy, expected, allowed), waived: waivedLosses(copy, expected, allowed) };
 }

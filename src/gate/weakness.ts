@@ -5,8 +5,8 @@
 
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
-import { impossibleUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
+import { lostUses, neededUses } from '../keys/idle-uses.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
 
 /** A copy or successor, as its device or a receipt describes it. */
@@ -42,7 +42,7 @@ const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
 /** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
 export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
   const ofPublicKey = old.class === 'private' && isKind(settings, 'pkcs11') ? PUBLIC_USES : [];
-  return uses.filter((use) => !impossibleUses(old).includes(use) && !ofPublicKey.includes(use));
+  return neededUses(old, uses, 'successor').filter((use) => !ofPublicKey.includes(use));
 }
 
 /** Returns the names in `allow_lost` of all that the key lacks. */
@@ -52,7 +52,7 @@ export const lossesOf = (key: KeyState, expected: Expected): readonly string[] =
 ];
 
 function lackedUses(copy: KeyState, { uses, lostUsers = [] }: Expected): readonly string[] {
-  return [...uses.filter((use) => copy.attributes[use] !== true), ...lostUsers];
+  return [...lostUses(uses, copy.attributes), ...lostUsers];
 }
 
 /** Two values that cannot be read are not known to be equal. */

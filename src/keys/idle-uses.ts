@@ -2,7 +2,7 @@
  * Usage attributes that a key has because of its class, although no mechanism for its type can use them. An HMAC key
  * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
  */
-import { isObjectClass, type KeyRecord, type Usage } from './key-record.ts';
+import { isObjectClass, type KeyAttributes, type KeyRecord, type Usage } from './key-record.ts';
 import { CURVE_BY_ALGORITHM } from './key-types.ts';
 
 const CIPHER_USES = {
@@ -23,3 +23,17 @@ export function impossibleUses(key: Parameters<typeof idleUses>[0]): readonly Us
   const cannotDerive = key.type === 'rsa' || key.algorithm === 'ed25519' || key.algorithm === 'ed448';
   return cannotDerive ? [...idleUses(key), 'derive'] : idleUses(key);
 }
+
+/** Returns those of the old key's `uses` that its copy or successor must have. Plans and the gate both ask this. */
+export function neededUses(
+  old: Parameters<typeof idleUses>[0],
+  uses: readonly Usage[],
+  kind: 'copy' | 'successor',
+): readonly Usage[] {
+  const needless = kind === 'copy' ? idleUses(old) : impossibleUses(old);
+  return uses.filter((use) => !needless.includes(use));
+}
+
+/** A use that the device of the new key does not report counts as lost. */
+export const lostUses = (needed: readonly Usage[], newKey: KeyAttributes): readonly Usage[] =>
+  needed.filter((use) => newKey[use] !== true);
