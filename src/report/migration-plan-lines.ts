@@ -128,8 +128,10 @@ export function objectLines({ head, stages, others }: MigrationPlan): readonly O
       seen.set(own, copies + 1);
       const name = copies === 0 ? own : `${own} ${copies}`;
       const earlier = lines.get(name);
-      if (earlier?.fate === 'work' && fate === 'work') earlier.what += `, ${what}`;
-      else if (earlier === undefined || FATES.indexOf(fate) < FATES.indexOf(earlier.fate))
+      if (earlier?.fate === 'work' && fate === 'work') {
+        earlier.what += `, ${what}`;
+        if (!earlier.why.includes(why)) earlier.why = [earlier.why, why].filter(Boolean).join('; ');
+      } else if (earlier === undefined || FATES.indexOf(fate) < FATES.indexOf(earlier.fate))
         lines.set(name, {
           label: labelOf(item),
           type: objectType(record),
