@@ -81,8 +81,10 @@ each:
   # A pair that only decrypts, unwraps or derives cannot sign a CSR.
   - do: target.request-certificate
     when: >-
-      key.sign && !(inputs.usage == "ENCRYPT_DECRYPT" && key.type == "rsa" && (key.decrypt || key.unwrap))
-      && !(inputs.usage == "KEY_AGREEMENT" && key.derive && key.curve.startsWith("P-")) && !(inputs.without_csr && steps.old.pem == "")
+      key.sign && (key.kms_usage != "" ? key.kms_usage == "SIGN_VERIFY"
+      : !(inputs.usage == "ENCRYPT_DECRYPT" && key.type == "rsa" && (key.decrypt || key.unwrap))
+      && !(inputs.usage == "KEY_AGREEMENT" && key.derive && key.curve.startsWith("P-")))
+      && !(inputs.without_csr && steps.old.pem == "")
     with:
       key: "${{ steps.successor.private_key }}"
       like: "${{ key }}"

@@ -117,6 +117,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    * True if the action looks for, or names, what belongs to the copy of the key in `like`. Arrivals need not say so.
    */
   readonly followsNewName?: true;
+  /** The new key gets one usage for ever. The action finds the choice of a list of keys in `like.listedUsage`. */
+  readonly fixesUsage?: true;
   /** True if the action reads the whole content of a file in plaintext. People then wait for bytes, not for files. */
   readonly readsContent?: true;
   /** True if the action can take certificates, public keys and data objects of their own in place of keys. */
@@ -178,3 +180,6 @@ export const isUndoable = ({ effect, undo }: ActionSpec): boolean =>
 /** True if one of these steps copies a key with all its versions. Its locator names only the oldest version. */
 export const copiesVersions = (steps: readonly { readonly spec: ActionSpec }[]): boolean =>
   steps.some(({ spec }) => spec.takesVersions === true && spec.establishes === 'copy');
+
+export const fixesUsage = (steps: readonly { readonly spec: ActionSpec }[]): boolean =>
+  steps.some(({ spec }) => spec.fixesUsage === true);

@@ -12,6 +12,7 @@ export const CAUSES = {
   'cannot-decrypt': 'it cannot decrypt',
   'cannot-sign': 'it is no private key that signs',
   'no-fixed-hash': 'it has no copy or successor in AWS KMS that is an HMAC key',
+  'no-listed-usage': 'no list chooses a usage for it in AWS KMS',
   'no-certificate': 'its device has no certificate for it',
   'certificates-stay': 'its certificates stay on the old device',
   'no-listed-file': 'no list names a file that is encrypted with it',

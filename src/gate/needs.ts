@@ -11,6 +11,7 @@ import { certificates } from './needs/certificates.ts';
 import { escrow } from './needs/escrow.ts';
 import { hmacHash } from './needs/hmac-hash.ts';
 import { keyItself } from './needs/key-itself.ts';
+import { kmsUsage } from './needs/kms-usage.ts';
 import { listedFiles } from './needs/listed-files.ts';
 import { objections } from './needs/objections.ts';
 import { ownName } from './needs/own-name.ts';
@@ -73,6 +74,12 @@ export const NEEDS = {
     blocks: [...WITH_SUBSTITUTE, ...PLANNED, 'rollback', 'clean-up'],
     warns: BARE,
     judge: keyItself,
+  }),
+  'kms-usage': need({
+    title: 'the usage in its row',
+    blocks: WITH_SUBSTITUTE,
+    warns: [],
+    judge: kmsUsage,
   }),
   uses: need({
     title: 'uses, users and restrictions',

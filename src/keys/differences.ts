@@ -13,6 +13,8 @@ export interface Difference {
   readonly reason: string;
   /** Identifies an object that several keys take along, such as the certificate of an issuer. It counts once. */
   readonly shared?: string;
+  /** For a use that is lost because the new key has only one usage: that usage. Plans name such keys. */
+  readonly usage?: string;
 }
 
 export const traitDifference = (

@@ -315,6 +315,8 @@ export interface KeyRef {
   readonly newName?: NewName;
   /** The hash that a list of keys names for this HMAC key. */
   readonly listedHash?: string;
+  /** The usage that a list of keys chooses for the key in AWS KMS. */
+  readonly listedUsage?: string;
   /** The choice of the plan for `mechanism: auto`. A device uses one of its fallbacks only if it stands here. */
   readonly plannedMechanism?: string;
   /** An import into a rotated key sets this to the id of the imported material, unless that is the current one. */

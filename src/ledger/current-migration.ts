@@ -93,6 +93,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   namedSuccessorOf(key: NamedObject): string | undefined;
   /** Returns the hash in the column `hmac-hash` of the row of this key. */
   listedHashOf(key: NamedObject): string | undefined;
+  /** Returns the usage in the column `kms-usage` of the row of this key. */
+  listedUsageOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */

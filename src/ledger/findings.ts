@@ -113,6 +113,7 @@ const TABLE = {
     task: 'guessed-hash',
   },
   'other-hash': { ...PENDING, words: 'on NEW, but with ANOTHER HMAC HASH', hasSuccessor: true, task: 'other-hash' },
+  'other-usage': { ...PENDING, words: 'on NEW, but with ANOTHER USAGE', hasSuccessor: true, task: 'other-usage' },
   unconfirmed: { ...FAULT, words: 'packed, without a recent receipt', task: 'decision' },
   denied: { ...FAULT, words: 'packed, but the other site CANNOT CONFIRM its copy', task: 'decision' },
   'service-need': {

@@ -196,7 +196,9 @@ function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey):
 function playbookForAnother(work: OpenMigration, { record }: SurveyedKey, ledger: Ledger): string | undefined {
   const entry = ledger.find(record);
   if (entry === undefined) return undefined;
-  const isWrong = entry.objection?.finding === 'other-hash' || asksForAnother(work, record, entry.successor);
+  const finding = entry.objection?.finding;
+  const isWrong =
+    finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
   const stage =
     ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined) ? replacingStage(record) : undefined;
   return stage && STAGES[stage].playbook;

@@ -7,7 +7,7 @@ import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { rollbacksOf } from '../ledger/way-back.ts';
 import { addTo } from '../lists-by-key.ts';
-import { type Listing, namedSuccessorIn } from '../plan-model/key-list.ts';
+import { type Listing, listedUsageIn, namedSuccessorIn } from '../plan-model/key-list.ts';
 import { replacingStageOf } from '../playbook/stages.ts';
 import { LASTING_INPUTS } from './lasting-inputs.ts';
 import type { OpenMigration } from './progress.ts';
@@ -55,7 +55,9 @@ export function lateCorrections(
         arrival,
         way: work.to.adapter === 'kms' ? LASTING_INPUTS.alias_prefix?.way : undefined,
       });
-    for (const { difference, way } of changedInputs(arrival, record, inputs))
+    // The gate compares the usage in a row with the key itself, and the input does not count for such a key.
+    const own = listing !== undefined && listedUsageIn(listing) !== undefined ? { ...inputs, usage: 'none' } : inputs;
+    for (const { difference, way } of changedInputs(arrival, record, own))
       addTo(namesByDifference, difference, { name: label || shownName(record), arrival, way });
   }
   const notes = [...namesByDifference].map(([difference, late]) =>

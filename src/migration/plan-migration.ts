@@ -89,11 +89,11 @@ function foreseenBy(
   // A key that is blocked until its hash is named gets no guessed one.
   const unnamed = stageTasks.inputs.find(({ kind }) => kind === 'hash')?.count ?? 0;
   const isNeverGuessed = ({ kind, count }: Task): boolean => kind === 'guessed-hash' && count <= unnamed;
-  // A stage may be about to create the key with the right hash. The check after it reports what is left.
+  // A stage may be about to create the key with the right hash or usage. The check after it reports what is left.
   const isCreating = planned.statuses.some(
-    ({ stage, summary }) => ['move', 'replace'].includes(stage) && summary.move > 0,
+    ({ stage, summary }) => ['move', 'replace', 'replace-pairs'].includes(stage) && summary.move > 0,
   );
-  const isBeingCorrected = ({ kind }: Task): boolean => kind === 'other-hash' && isCreating;
+  const isBeingCorrected = ({ kind }: Task): boolean => (kind === 'other-hash' || kind === 'other-usage') && isCreating;
   const ofSurvey = found.foreseen
     .flatMap((task) => stageTasks.remainderOf(task, planned.certified))
     .filter((task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)));

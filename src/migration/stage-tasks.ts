@@ -1,9 +1,10 @@
 /** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
 import { locatorName, shownName } from '../keys/key-record.ts';
-import { isLostUse } from '../plan/forecast/highlights.ts';
+import { groupBy } from '../lists-by-key.ts';
 import { listedName } from '../plan/selection/listed-keys.ts';
 import { hasCause } from '../plan-model/causes.ts';
 import { namedKey, namedSuccessorIn } from '../plan-model/key-list.ts';
+import { isLostUse } from '../plan-model/lost-uses.ts';
 import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
 import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../standing/command-tasks.ts';
@@ -48,7 +49,9 @@ export class StageTasks {
     const differences = name === 'escrow' ? [] : (head.differences ?? []);
     const losses = differences.filter((each) => isLostUse(each) && !this.#allowedLosses.includes(each.attribute));
     for (const { attribute } of losses) this.#lost.add(attribute);
-    this.#weakened += Math.max(0, ...losses.map(({ count }) => count));
+    // Each key is in one group, and counts once however many uses it loses.
+    for (const group of groupBy(losses, ({ usage, allLost }) => `${usage}/${allLost}`).values())
+      this.#weakened += Math.max(...group.map(({ count }) => count));
   }
 
   #addBlocked(item: PlanItem): void {

@@ -65,6 +65,7 @@ export function itemLine(item: PlanItem): string {
             newName: item.source.newName,
             wave: item.source.wave,
             columns: item.source.columns,
+            listedUsage: item.source.listedUsage,
           }
         : {
             kind: 'file',

@@ -2,6 +2,7 @@
 import { readHash } from '../keys/hmac-hash.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../keys/key-record.ts';
+import { KMS_USAGES, type KmsUsage, readKmsUsage } from '../keys/kms-usage.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
@@ -10,6 +11,8 @@ export interface Listing {
   readonly wave?: string | undefined;
   /** The cells of the columns that keyferry does not know, such as the owner, by their titles. */
   readonly columns?: Readonly<Record<string, string>> | undefined;
+  /** The place of the row, if it has a `kms-usage`, for the messages of a new plan. No plan file stores it. */
+  readonly place?: string | undefined;
 }
 
 /** A key or another object, as a row can name it. */
@@ -83,6 +86,23 @@ export const isHashColumn = (title: string): boolean => /^hmac[\s_-]*hash$/i.tes
 
 export const listedHashIn = ({ columns }: Listing): string | undefined =>
   columns && readHash(Object.entries(columns).find(([title]) => isHashColumn(title))?.[1]);
+
+export const USAGE_COLUMN = 'kms-usage';
+
+export const isUsageColumn = (title: string): boolean => /^kms[\s_-]*usage$/i.test(title);
+
+export const resemblesUsageColumn = (title: string): boolean =>
+  /^(aws[\s_-]*)?kms[\s_-]*(key[\s_-]*)?usages?$/i.test(title);
+
+/** Returns null if the cell names a usage. */
+export function usageMistake(cell: string): { readonly problem: string; readonly hint: string } | null {
+  if (readKmsUsage(cell) !== undefined) return null;
+  const hint = `write one of these, or empty the cell: ${KMS_USAGES.join(', ')}`;
+  return { problem: `AWS KMS has no usage ${cell}`, hint };
+}
+
+export const listedUsageIn = ({ columns }: Listing): KmsUsage | undefined =>
+  columns && readKmsUsage(Object.entries(columns).find(([title]) => isUsageColumn(title))?.[1]);
 
 function statementUnder(
   { columns = {} }: Listing,

@@ -7,6 +7,7 @@ import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../keys/key-record.ts';
+import type { KmsUsage } from '../keys/kms-usage.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
 import type { Json, PlaybookFile } from '../playbook/model.ts';
@@ -18,9 +19,9 @@ import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`.
+ * `mechanism: auto`, and format 3 has `listedUsage`, which an earlier release would ignore.
  */
-export const PLAN_FORMAT = 2;
+export const PLAN_FORMAT = 3;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
 
@@ -73,6 +74,8 @@ export interface PlanItem {
         readonly record: KeyRecord;
         /** The choice for `mechanism: auto`. Absent if the playbook has none, or if the key does not move. */
         readonly mechanism?: string;
+        /** The cell under `kms-usage`. Absent if the plan creates no keys in AWS KMS. */
+        readonly listedUsage?: KmsUsage;
       })
     | {
         readonly kind: 'file';
@@ -170,6 +173,10 @@ export interface PlanStepLine {
 export interface CountedDifference extends Omit<Difference, 'shared'> {
   /** The number of objects with this difference. */
   readonly count: number;
+  /** Only with `usage`: all uses that each of these keys loses, with commas between them. */
+  readonly allLost?: string;
+  /** Only with `usage`: the names of the first of these keys. */
+  readonly names?: readonly string[];
 }
 
 /** A request to approve the plan of a migration, with its signatures. */
@@ -192,7 +199,7 @@ export interface PlanApproval {
 
 /** Everything in a plan except its items. */
 export interface PlanHead extends StoredWarnings {
-  readonly format: 1 | typeof PLAN_FORMAT;
+  readonly format: 1 | 2 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
   readonly digest: string;

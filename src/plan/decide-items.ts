@@ -73,7 +73,7 @@ export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   readonly note?: string | undefined;
   /** Why the item needs no step, even if it has a problem. */
   readonly done?: string | undefined;
-  /** For files that a manifest lists: the row, for example `files.csv:12`. */
+  /** For files that a manifest lists, and keys with a `kms-usage`: the row, for example `files.csv:12`. */
   readonly place?: string | undefined;
 }
 

@@ -188,7 +188,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ...(await lateKeyWarnings({ playbook, inputs, items }, ledger)),
   ];
   const head: HeadWithoutDigest = {
-    format: choosesMechanisms(playbook) || keyList !== undefined || items.some(hasNewName) ? PLAN_FORMAT : 1,
+    format: formatFor(items, choosesMechanisms(playbook) || keyList !== undefined),
     playbook: playbook.name,
     title: playbook.title,
     inputs,
@@ -277,6 +277,12 @@ function withPartialWork(each: readonly PlanStepLine[], ways: readonly (readonly
   const naming = namingLines({ each });
   if (ways.every((way) => naming.some(({ id }) => way.includes(id)))) return each;
   return each.map((line) => (naming.includes(line) ? { ...line, isPartial: true } : line));
+}
+
+/** Returns the oldest format that can hold the plan, so that earlier releases can still run most plans. */
+function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithoutDigest['format'] {
+  if (items.some(({ source }) => source.kind === 'key' && source.listedUsage !== undefined)) return PLAN_FORMAT;
+  return hasChoices || items.some(hasNewName) ? 2 : 1;
 }
 
 const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;

@@ -7,13 +7,13 @@ import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../plan-model/causes.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
-import type { CountedDifference, PlanHead, PlanItem } from '../plan-model/model.ts';
+import { type CountedDifference, itemName, type PlanHead, type PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
-import { DifferenceCounter } from './forecast/differences.ts';
+import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
 import type { Pin } from './saved/pin.ts';
 import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
@@ -22,6 +22,7 @@ import { reasonsToSkip, type Skip } from './selection/stage-files.ts';
 import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
 import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
+import { unusedColumnNotes, withListedUsages } from './target/listed-usages.ts';
 import { withNamedSuccessors } from './target/named-successors.ts';
 import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-names.ts';
 import { withOwnIds } from './target/successor-ids.ts';
@@ -83,11 +84,12 @@ export async function planItems(
   const differences = new DifferenceCounter();
   for await (const { candidate, draft } of decideItems(candidates, context)) {
     for (const [at, reason] of draft.reasons.entries()) draft.reasons[at] = withoutMissingInputs(reason, playbook);
+    noteLostUses(draft);
     const item = planItem(candidate, draft, items.at(-1));
     const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
-      differences.add(draft.differences);
+      differences.add(draft.differences, itemName(item));
       Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
       for (const { step } of draft.calls) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
       const way = draft.calls.map(({ step }) => step.id);
@@ -104,6 +106,12 @@ export async function planItems(
   }
   const counted = differences.counted.map((each) => ({ ...each, reason: withoutMissingInputs(each.reason, playbook) }));
   return { ...found, items, differences: counted, effects, stepCounts, ways: [...ways.values()], exposesPlaintext };
+}
+
+/** The note is routine, because "Cannot be undone" sums up these losses. */
+function noteLostUses({ action, differences, notes, routineNotes }: Draft): void {
+  const note = action === 'move' ? lostUseNote(differences) : undefined;
+  if (note !== undefined) routineNotes.push(notes.push(note) - 1);
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {
@@ -154,7 +162,7 @@ function causesOf({ blocks, skipCause }: Draft): readonly ItemCause[] {
 interface Candidates {
   readonly candidates: readonly Candidate[];
   readonly warnings: readonly Warning[];
-  /** Sentences about the files that even the short form of a plan shows. */
+  /** Sentences that even the short form of a plan shows. */
   readonly notes?: readonly string[];
   /** The mistakes in the list of keys. */
   readonly blocks?: readonly string[];
@@ -227,9 +235,13 @@ async function keyCandidates(
     blocks.push('this playbook cannot give new names; take them out of the list');
   if (over.isObjects) return { candidates, warnings, blocks };
   const present = keys.map(({ record }) => record);
-  const named = await withOwnIds(await withNamedSuccessors(candidates, context), context, { present, pin });
+  const named = await withOwnIds(await withNamedSuccessors(withListedUsages(candidates, context), context), context, {
+    present,
+    pin,
+  });
   return {
     blocks,
+    notes: unusedColumnNotes(candidates, context),
     inventory:
       serial === undefined
         ? undefined

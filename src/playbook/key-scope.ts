@@ -11,6 +11,7 @@ export interface PlannedKey {
   readonly mechanism?: string | undefined;
   readonly newName?: NewName | undefined;
   readonly listedHash?: string | undefined;
+  readonly listedUsage?: string | undefined;
 }
 
 /** Converts an inventory record to the fields that expressions use. `ref` is the value of `${{ key }}`. */
@@ -18,7 +19,12 @@ export function keyScope(record: KeyRecord, ref: unknown, planned: PlannedKey = 
   return new RecordScope(record, ref, planned);
 }
 
-type Field = (record: KeyRecord, newName: NewName | undefined, listedHash?: string) => string | number | boolean;
+type Field = (
+  record: KeyRecord,
+  newName: NewName | undefined,
+  listedHash?: string,
+  listedUsage?: string,
+) => string | number | boolean;
 
 const newLabelOf = ({ label }: KeyRecord, newName: NewName | undefined): string => newName?.label ?? label;
 
@@ -45,6 +51,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   curve: ({ curve }) => curve ?? '',
   algorithm: ({ algorithm }) => algorithm ?? '',
   hmac_hash: (record, _newName, listedHash) => listedHash ?? hashOfSource(record) ?? '',
+  kms_usage: (_record, _newName, _listedHash, listedUsage) => listedUsage ?? '',
   kcv: ({ kcv }) => kcv ?? '',
   may_leave: ({ exportable }) => exportable,
   has_fixed_uses: hasFixedUses,
@@ -62,16 +69,18 @@ class RecordScope implements KeyScope {
   readonly #record: KeyRecord;
   readonly #newName: NewName | undefined;
   readonly #listedHash: string | undefined;
+  readonly #listedUsage: string | undefined;
 
-  constructor(record: KeyRecord, ref: unknown, { mechanism, newName, listedHash }: PlannedKey) {
+  constructor(record: KeyRecord, ref: unknown, { mechanism, newName, listedHash, listedUsage }: PlannedKey) {
     this.#record = record;
     this.ref = ref;
     this.mechanism = mechanism;
     this.#newName = newName;
     this.#listedHash = listedHash;
+    this.#listedUsage = listedUsage;
   }
 
   field(name: string): string | number | boolean | undefined {
-    return FIELDS[name]?.(this.#record, this.#newName, this.#listedHash);
+    return FIELDS[name]?.(this.#record, this.#newName, this.#listedHash, this.#listedUsage);
   }
 }

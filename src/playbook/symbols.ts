@@ -146,6 +146,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   curve: 'string',
   algorithm: 'string',
   hmac_hash: 'string',
+  kms_usage: 'string',
   may_leave: 'bool',
   is_login: 'bool',
   is_later_version: 'bool',

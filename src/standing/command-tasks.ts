@@ -89,6 +89,7 @@ export function missedStepTasks(step: number, behind: readonly KeyView[]): reado
 const OWN_WAITS: readonly TaskKind[] = [
   'way-back',
   'other-hash',
+  'other-usage',
   'guessed-hash',
   'uses',
   'changed-certificates',

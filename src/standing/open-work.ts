@@ -134,7 +134,7 @@ class Tally {
   taskOf(kind: TaskKind): Task {
     this.#keepFirst();
     const hasReason =
-      (kind === 'decision' || kind === 'rollover' || kind === 'other-hash') && this.#example.reason !== '';
+      ['decision', 'rollover', 'other-hash', 'other-usage'].includes(kind) && this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
     const remarks = hasReason ? [remark] : [];
     if (kind === 'certificates' && this.#hasTrustAnchor) remarks.push(SELF_SIGNED);

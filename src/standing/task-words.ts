@@ -59,7 +59,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   subject: (task) =>
     `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>
-    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. You must then accept the loss of the other uses with allow_lost.`,
+    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. The column kms-usage of a list of keys chooses it for each key. You must then accept the loss of the other uses with allow_lost.`,
   hash: (task) =>
     `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
   'lost-certificates': (task, migration) =>
@@ -67,6 +67,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'lost-restrictions': (task, migration) =>
     `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
   'other-hash': (task, { to }) => `On ${to.name}, the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
+  'other-usage': (task, { to }) => `On ${to.name}, the usage of ${which(task, 'key')} is not the one under kms-usage.`,
   'guessed-hash': (task, { to }) =>
     `The hash of ${which(task, 'HMAC key')} on ${to.name} is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
   uses: lostUses,

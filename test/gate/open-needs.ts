@@ -141,6 +141,18 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     blocks: [...CLAIMED, ...BARE, ...PLANNED],
   },
   {
+    need: 'kms-usage',
+    name: 'its row asks for another usage than its successor in AWS KMS has',
+    prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 32, isExportable: false }])),
+    spoil(fixture) {
+      fixture.write('keys.csv', `label,kms-usage\n${OLD_KEY},ENCRYPT_DECRYPT\n`);
+      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Anna" }');
+    },
+    arrival: 'successor',
+    says: /has the usage GENERATE_VERIFY_MAC, but its kms-usage is ENCRYPT_DECRYPT/,
+    blocks: CLAIMED,
+  },
+  {
     need: 'hash',
     name: 'nobody has named the hash of its successor in AWS KMS',
     prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 64, isExportable: false }])),

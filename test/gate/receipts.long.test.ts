@@ -90,7 +90,7 @@ async function importIntoKms({ london }: TwoSites): Promise<void> {
 
 /**
  * The first situation of each need in open-needs.ts, as it arises in a handover. The other needs are about successors,
- * about the hash of a key in AWS KMS, or about other computers.
+ * about the hash or usage of a key in AWS KMS, or about other computers.
  */
 const SITUATIONS: readonly (readonly [NeedName, RegExp, () => Promise<TwoSites>])[] = [
   ['backups', /nobody can open it without this key pair/, pairOfBackup],

@@ -134,6 +134,10 @@ export function specOf(
 function usageOf(args: CreationArguments, spec: ImportableSpec): Derivation<KeyUsage> {
   const { usage, like = null, 'usage-if-unclear': fallback = 'none' } = args;
   if (usage === undefined) return usageFor(spec, like, fallback === 'none' ? null : fallback);
+  if (like?.listedUsage !== undefined && like.listedUsage !== usage)
+    return noValue(
+      `its kms-usage is ${like.listedUsage}, but the playbook sets the usage ${usage}; change one of them`,
+    );
   return usagesOf(spec).includes(usage) ? derive(usage) : noValue(`a ${spec} key cannot be for ${usage}`);
 }
 

@@ -16,6 +16,7 @@ import {
   NAMED_CURVES,
   type NamedCurve,
 } from '../../keys/key-record.ts';
+import { KMS_USAGES } from '../../keys/kms-usage.ts';
 import { isInChina } from './identity.ts';
 import { LABEL_TAG, type Tags } from './key-tags.ts';
 
@@ -36,12 +37,7 @@ export const KEY_SPECS = [
 ] as const satisfies readonly KeySpec[];
 export type ImportableSpec = (typeof KEY_SPECS)[number];
 
-export const KEY_USAGES = [
-  'ENCRYPT_DECRYPT',
-  'SIGN_VERIFY',
-  'GENERATE_VERIFY_MAC',
-  'KEY_AGREEMENT',
-] as const satisfies readonly KeyUsageType[];
+export const KEY_USAGES = KMS_USAGES satisfies readonly KeyUsageType[];
 export type KeyUsage = (typeof KEY_USAGES)[number];
 
 export interface SpecModel {

@@ -224,7 +224,7 @@ export function specMismatch(spec: ImportableSpec, source: KeyRef, region: strin
 
 /**
  * Returns the usage of the new KMS key, which can have only one. `wish` decides for source keys that have several uses,
- * or that do not say what they are for.
+ * or that do not say what they are for. A row in a list of keys counts more than `wish`.
  */
 export function usageFor(
   spec: ImportableSpec,
@@ -232,6 +232,12 @@ export function usageFor(
   wish: KeyUsage | null = null,
 ): Derivation<KeyUsage> {
   const usages = usagesOf(spec);
+  const asked = source?.listedUsage;
+  const listed = usages.find((usage) => usage === asked);
+  const refuseRow = (why: string): Derivation<never> =>
+    noValue(`its kms-usage is ${asked}, but ${why}; correct or empty that cell`);
+  if (asked !== undefined && listed === undefined)
+    return refuseRow(`a KMS key of the spec ${spec} can only be for ${usages.join(' or ')}`);
   const [only, ...more] = usages;
   if (only !== undefined && more.length === 0) return derive(only);
   const attributes = source?.record?.attributes ?? {};
@@ -241,6 +247,10 @@ export function usageFor(
   if (isDeciphering && usages.includes('ENCRYPT_DECRYPT')) sourceUsages.push('ENCRYPT_DECRYPT');
   if (attributes.derive === true && usages.includes('KEY_AGREEMENT')) sourceUsages.push('KEY_AGREEMENT');
   const [first, second] = sourceUsages;
+  if (listed !== undefined)
+    return first === undefined || sourceUsages.includes(listed)
+      ? derive(listed)
+      : refuseRow(`the source key permits only ${sourceUsages.join(' or ')}`);
   if (first !== undefined && second === undefined) return derive(first);
   if (wish !== null && usages.includes(wish)) return derive(wish);
   const why = first === undefined ? 'the source key has no permitted use' : 'the source key has more than one use';

@@ -10,9 +10,9 @@ import {
   namedHash,
 } from '../../keys/hmac-hash.ts';
 import type { Locator } from '../../keys/key-record.ts';
-import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { refOn } from '../../proof/material.ts';
+import { wayToGiveUp } from '../another-kms-key.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { isFoundKey, recordOfCopy } from '../substitute.ts';
@@ -59,14 +59,12 @@ function choiceFor({ context, question, old, substitute }: KeyAtRisk): HashChoic
   };
 }
 
-function wayToAnother({ old, substitute }: KeyAtRisk, { id }: Locator, hash: string): string {
+function wayToAnother(key: KeyAtRisk, locator: Locator, hash: string): string {
+  const { old, substitute } = key;
   const { bits } = old.record;
   const isTooShort = substitute.kind === 'copy' && bits > 0 && bits < Number(hash.slice('sha'.length));
   if (!isKmsHash(hash) || isTooShort)
     return `keep the old key, or move it to another device, because AWS KMS cannot use it with ${hashInWords(hash)}`;
-  const runs = switchingRuns(old.entry?.decryption, old.entry?.encryption);
-  const first = runs.length === 0 ? '' : `${wayToSwitchOn(runs)}; then `;
-  const tagging = `aws kms tag-resource --key-id ${id} --tags TagKey=keyferry:given-up,TagValue=yes`;
   const option = substitute.kind === 'successor' ? ' with -i replace_alias=true' : '';
-  return `${first}give that KMS key up (${tagging}), and migrate the key again${option}, which moves the alias to a new KMS key`;
+  return `${wayToGiveUp(key, locator)}, and migrate the key again${option}, which moves the alias to a new KMS key`;
 }

@@ -2,20 +2,42 @@
 
 import { type Difference, isHistory } from '../../keys/differences.ts';
 import { groupBy } from '../../lists-by-key.ts';
+import { MAX_NAMED_KEYS, usesInWords } from '../../plan-model/lost-uses.ts';
 import type { CountedDifference } from '../../plan-model/model.ts';
+
+const lossesByUsage = (differences: readonly Difference[]): readonly Difference[] =>
+  differences.filter(({ usage }) => usage !== undefined);
+
+/** Returns the note for an item whose new key gets one usage and so loses uses, or undefined. */
+export function lostUseNote(differences: readonly Difference[]): string | undefined {
+  const losses = lossesByUsage(differences);
+  const [first] = losses;
+  return first && `gets the usage ${first.usage} for ever, and will not be able to ${usesInWords(losses)}`;
+}
 
 export class DifferenceCounter {
   readonly #counted = new Map<string, CountedDifference>();
   readonly #shared = new Set<string>();
 
-  add(differences: readonly Difference[]): void {
-    for (const { object, attribute, from, reason, shared } of differences) {
-      const name = [object, attribute, from, reason].join('\n');
+  /** `keyName` is the name of the item for people. */
+  add(differences: readonly Difference[], keyName: string): void {
+    const allLost = lossesByUsage(differences)
+      .map(({ attribute }) => attribute)
+      .join();
+    for (const { object, attribute, from, reason, shared, usage } of differences) {
       if (shared !== undefined && this.#shared.has(`${shared}/${attribute}`)) continue;
       if (shared !== undefined) this.#shared.add(`${shared}/${attribute}`);
-      const count = (this.#counted.get(name)?.count ?? 0) + 1;
-      this.#counted.set(name, { object, attribute, from, reason, count });
+      const one = { object, attribute, from, reason, count: 1 };
+      this.addCounted(usage === undefined ? one : Object.assign(one, { usage, allLost, names: [keyName] }));
     }
+  }
+
+  addCounted(added: CountedDifference): void {
+    const { object, attribute, from, reason, allLost, count, names } = added;
+    const kind = [object, attribute, from, reason, allLost].join('\n');
+    const earlier = this.#counted.get(kind);
+    const named = names && { names: [...(earlier?.names ?? []), ...names].slice(0, MAX_NAMED_KEYS) };
+    this.#counted.set(kind, Object.assign({}, added, { count: count + (earlier?.count ?? 0) }, named));
   }
 
   /** The history of keys comes last, because no application depends on it. */
@@ -26,7 +48,10 @@ export class DifferenceCounter {
 
 /** Attributes that differ for the same reason on the same number of objects share a sentence. */
 export function differenceSentences(differences: readonly CountedDifference[] = []): readonly string[] {
-  const groups = groupBy(differences, ({ object, reason, count }) => `${object}/${count}/${reason}`);
+  const groups = groupBy(
+    differences,
+    ({ object, reason, count, allLost }) => `${object}/${count}/${reason}/${allLost}`,
+  );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];

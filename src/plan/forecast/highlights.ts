@@ -3,19 +3,16 @@
 import { quantity } from '../../encoding/quantities.ts';
 import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../keys/differences.ts';
 import { KeyNotes } from '../../keys/key-notes.ts';
-import { USAGE_ATTRIBUTES } from '../../keys/key-record.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { pinnedDocument } from '../../plan-model/digest.ts';
 import { finalEffectSentences } from '../../plan-model/effects.ts';
+import { isLostUse, lostUseSentences, newKeysInWords } from '../../plan-model/lost-uses.ts';
 import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../plan-model/model.ts';
 import { fillsExistingKeys, sourceFate, workOf } from '../../plan-model/work.ts';
-import { differenceSentences } from './differences.ts';
+import { DifferenceCounter, differenceSentences } from './differences.ts';
 
 const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>
   object === 'key' && attribute === 'extractable' && from === 'true';
-
-export const isLostUse = ({ object, attribute, from }: CountedDifference): boolean =>
-  object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
 
 const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
 
@@ -25,21 +22,16 @@ const isFixedHash = ({ attribute }: CountedDifference): boolean => attribute ===
 export function finalSentences(head: PlanHead): readonly string[] {
   const { differences = [], inputs, summary } = head;
   if (summary.move === 0) return finalEffectSentences(head.effects);
-  const [one, many] = workOf(head).kind === 'replace' ? ['successor', 'successors'] : ['copy', 'copies'];
-  const copiesOf = (keys: number): string => `The ${keys === 1 ? one : many} of ${quantity(keys, 'key')}`;
+  const copiesOf = (keys: number): string => newKeysInWords(head, keys);
   const { isDeleted, text } = sourceFate(head);
   const locked = differences.filter(isLocking).reduce((sum, { count }) => sum + count, 0);
   const way =
     inputs.extractable === false ? ` To keep ${locked === 1 ? 'it' : 'them'} exportable, use -i extractable=true.` : '';
-  const losses = groupBy(differences.filter(isLostUse), ({ count, reason }) => `${count}/${reason}`);
   return [
     ...(isDeleted && text !== null ? [text] : []),
     ...finalEffectSentences(head.effects, isDeleted),
     ...(locked === 0 || fillsExistingKeys(head) ? [] : [`${copiesOf(locked)} can never be exported again.${way}`]),
-    ...[...losses.values()].flatMap((group) => {
-      const uses = group.map(({ attribute }) => attribute).join(' or ');
-      return group.slice(0, 1).map(({ count, reason }) => `${copiesOf(count)} will not be able to ${uses}. ${reason}.`);
-    }),
+    ...lostUseSentences(head),
     ...differences
       .filter(isOwnFormat)
       .map(({ count, reason }) => `${copiesOf(count)} will have another format of ciphertext. ${reason}.`),
@@ -67,13 +59,9 @@ export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string
 }
 
 function summed(differences: readonly CountedDifference[]): readonly CountedDifference[] {
-  const alike = groupBy(
-    differences,
-    ({ object, attribute, from, reason }) => `${object}/${attribute}/${from}/${reason}`,
-  );
-  return [...alike.values()].flatMap((group) =>
-    group.slice(0, 1).map((first) => ({ ...first, count: group.reduce((sum, { count }) => sum + count, 0) })),
-  );
+  const counter = new DifferenceCounter();
+  for (const difference of differences) counter.addCounted(difference);
+  return counter.counted;
 }
 
 /** Leaves out the differences that `finalSentences` has, and those that every import has. */

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type KeyRecord, locatorDigest, locatorName } from '../../keys/key-record.ts';
 import { SKIP_REASONS } from '../../plan-model/causes.ts';
-import { newNameInWords } from '../../plan-model/key-list.ts';
+import { newNameInWords, USAGE_COLUMN } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { releaseField } from '../../plan-model/release-field.ts';
@@ -92,5 +92,6 @@ function differenceOf(was: PlanItem['source'], is: PlanItem['source'], steps: re
   if (was.mechanism !== undefined && was.mechanism !== is.mechanism)
     return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
   if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
+  if (was.listedUsage !== is.listedUsage) return `its ${USAGE_COLUMN} is now ${is.listedUsage ?? 'empty'}`;
   return keyDifference(was.record, is.record, steps);
 }

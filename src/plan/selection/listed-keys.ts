@@ -10,6 +10,7 @@ import {
   type KeyRow,
   type Listing,
   listedHashIn,
+  listedUsageIn,
   type NamedObject,
   namedKey,
   namedSuccessorIn,
@@ -123,7 +124,7 @@ export function listedKeys(
     else if (rival !== undefined) refuse(row, () => `${rival.place} has the new label "${newName?.label}" too`);
     rowsByName.set(name, same ?? row);
     if (newLabel !== null) rowsByName.set(newLabel, rival ?? row);
-    if (isInWave(row, list.wave)) found.set(name, { newName, wave, columns });
+    if (isInWave(row, list.wave)) found.set(name, withPlace(row, { newName, wave, columns }));
     if (key.versions !== undefined && namesLabel(row, key.label)) wholeKeys.set(labelText(key.label) ?? '', row);
   }
   for (const key of wholeKeys.size === 0 ? [] : present) {
@@ -135,11 +136,17 @@ export function listedKeys(
       refuse(rival, () => `a later version of the key in ${row.place} gets the new label "${label}" too`);
     const { wave, columns } = row;
     if (isInWave(row, list.wave))
-      found.set(locatorName(key), { newName: label === undefined ? undefined : { label }, wave, columns });
+      found.set(
+        locatorName(key),
+        withPlace(row, { newName: label === undefined ? undefined : { label }, wave, columns }),
+      );
   }
   if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
   return { found: withHalves(found, present), problems, hasOtherRows };
 }
+
+const withPlace = (row: KeyRow, listing: Listing): Listing =>
+  listedUsageIn(row) === undefined ? listing : Object.assign(listing, { place: row.place });
 
 /** True if the row has the label, in hex. A row with only an id, or with `LABEL:v1`, names a single version. */
 const namesLabel = ({ name, label = name }: KeyRow, hex: string): boolean =>
@@ -166,6 +173,7 @@ export interface FoundRow {
   readonly newName: Listing['newName'];
   readonly namedSuccessor: string | undefined;
   readonly hash: string | undefined;
+  readonly listedUsage: string | undefined;
   readonly statement: string | undefined;
   readonly trust: TrustStatement | undefined;
 }
@@ -188,6 +196,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
       newName: row.newName,
       namedSuccessor: namedSuccessorIn(row),
       hash: listedHashIn(row),
+      listedUsage: listedUsageIn(row),
       statement: statementOf(row),
       trust: trustIn(row),
     };

@@ -15,8 +15,12 @@ import {
   isHashColumn,
   isSuccessorColumn,
   isTrustColumn,
+  isUsageColumn,
   type KeyList,
   type KeyRow,
+  resemblesUsageColumn,
+  USAGE_COLUMN,
+  usageMistake,
 } from '../../plan-model/key-list.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
@@ -181,6 +185,10 @@ function rowsOf(
   const hashAt = heading.findIndex(({ text }) => isHashColumn(text));
   for (const cell of heading.filter(({ text }, at) => isHashColumn(text) && at !== hashAt))
     refuse(cell, `the column ${cell.text} would be ignored`, 'hashes belong into hmac-hash, once');
+  const usageAt = heading.findIndex(({ text }) => isUsageColumn(text));
+  // If a misspelt column were ignored, its keys would get the usage of the input for ever.
+  for (const cell of heading.filter(({ text }, at) => resemblesUsageColumn(text) && at !== usageAt))
+    refuse(cell, `the column ${cell.text} would be ignored`, `usages belong into ${USAGE_COLUMN}, once`);
 
   if (titleRows)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
@@ -194,7 +202,7 @@ function rowsOf(
   const isDecisive = (at: number): boolean =>
     columns === null
       ? at === 0
-      : known.has(at) || hasStatements(heading[at]?.text) || at === successorAt || at === hashAt;
+      : known.has(at) || hasStatements(heading[at]?.text) || [successorAt, hashAt, usageAt].includes(at);
   const unread: string[] = [];
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
@@ -249,6 +257,9 @@ function rowsOf(
     const hash = cells[hashAt];
     if (hash?.text && readHash(hash.text) === undefined)
       refuse(hash, `keyferry knows no hash ${hash.text}`, 'write a name such as sha256, or empty the cell');
+    const usage = cells[usageAt];
+    const mistake = usage?.text ? usageMistake(usage.text) : null;
+    if (usage !== undefined && mistake !== null) refuse(usage, mistake.problem, mistake.hint);
     const path = typeof uri === 'object' ? uri.path : undefined;
     const others = heading.flatMap(({ text }, at) =>
       known.has(at) || !text || !cells[at]?.text ? [] : [[text, cells[at].text]],

@@ -42,12 +42,13 @@ export function keyScope(
   planned: PlannedKey & Listing = {},
   isTried = false,
 ): KeyScope {
-  const { newName, mechanism } = planned;
+  const { newName, mechanism, listedUsage } = planned;
   const choice = mechanism && { plannedMechanism: mechanism };
   const ref = Object.assign(keyRefOf(record, role), newName && { newName }, choice, isTried && { isTried });
+  if (listedUsage !== undefined) Object.assign(ref, { listedUsage });
   const listedHash = listedHashIn(planned);
   if (listedHash === undefined) return fieldScope(record, ref, planned);
-  return fieldScope(record, Object.assign(ref, { listedHash }), { newName, mechanism, listedHash });
+  return fieldScope(record, Object.assign(ref, { listedHash }), { newName, mechanism, listedHash, listedUsage });
 }
 
 /**

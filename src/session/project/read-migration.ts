@@ -289,6 +289,7 @@ async function choicesOf(
     newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
     namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
     listedHashOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.hash),
+    listedUsageOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.listedUsage),
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     trustIn(key) {
       const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;

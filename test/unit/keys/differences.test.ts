@@ -10,7 +10,7 @@ test('a service names the attributes that a key has and the service lacks, each 
   const counter = new DifferenceCounter();
   const plain = aKey({ attributes: { private: true, sensitive: true, extractable: true, local: true } });
   const open = aKey({ attributes: { private: false, extractable: true, trusted: true }, traits: { subject: '3000' } });
-  for (const key of [plain, plain, open]) counter.add(foreignDifferences(key, 'account', true));
+  for (const key of [plain, plain, open]) counter.add(foreignDifferences(key, 'account', true), key.label);
   expect(differenceSentences(counter.counted)).toEqual([
     '3 keys with extractable=true: account never exports the key.',
     '1 key with private=false: account always needs a login.',
@@ -22,7 +22,7 @@ test('a service names the attributes that a key has and the service lacks, each 
 test('the certificate of an issuer counts once, however many keys take it along', () => {
   const counter = new DifferenceCounter();
   for (const shared of ['root', 'root', 'other'])
-    counter.add([{ object: 'certificate', attribute: 'trusted', from: 'true', reason: 'Why', shared }]);
+    counter.add([{ object: 'certificate', attribute: 'trusted', from: 'true', reason: 'Why', shared }], 'web');
   expect(counter.counted).toEqual([
     { object: 'certificate', attribute: 'trusted', from: 'true', reason: 'Why', count: 2 },
   ]);

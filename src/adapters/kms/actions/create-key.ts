@@ -9,6 +9,7 @@ import type { ActionResult, Finding, Violation } from '../../../device/adapter.t
 import { applied, block, done, note, routineNote } from '../../../device/kit/action.ts';
 import { creates } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { Difference } from '../../../keys/differences.ts';
 import { labelHex } from '../../../keys/key-record.ts';
 import { aliasTarget, CUT_OVER, createAlias, cutOverOf, newAliasProblems } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
@@ -18,13 +19,13 @@ import {
   creationProblems,
   isCreationKnown,
   readCreation,
-  specOf,
 } from '../creation.ts';
 import { lastingDifferences } from '../differences.ts';
 import { type EarlierCopy, earlierCopies, markGivenUp } from '../earlier-copies.ts';
 import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
+import { useDifferences } from '../lost-uses.ts';
 import {
   closedKeyNotes,
   differenceNotes,
@@ -161,6 +162,21 @@ async function previewOne(kms: KmsConnection, given: CreationArguments): Promise
   return [...notes.map(note), ...(await copyFindings(kms, args, copies)), ...newAlias, ...conflict];
 }
 
+/** An empty key from an earlier run counts as new, because this run gives it the material. */
+async function differencesOf(kms: KmsConnection, given: CreationArguments): Promise<readonly Difference[]> {
+  const { like } = given;
+  if (like === undefined || !isCreationKnown(given)) return [];
+  const [copy] = await copiesOf(kms, given);
+  if (copy !== undefined && copy.state !== 'empty') return [];
+  const args = withHashOf(copy?.metadata, given);
+  const creation = readCreation(kms, args);
+  const isHashChosen = copy !== undefined || args.spec !== undefined;
+  return [
+    ...useDifferences(like, 'copy', creation),
+    ...(isHashChosen ? [] : hashDifferences(args, 'copy', creation.spec)),
+  ];
+}
+
 export const createKey = kmsAction({
   spec: {
     name: 'create-key',
@@ -174,15 +190,12 @@ export const createKey = kmsAction({
       cut_over: CUT_OVER,
     },
     unique: ['alias'],
+    fixesUsage: true,
     deviceCalls: { CreateKey: 1 },
     undo: [{ action: 'restore-alias', argument: 'cut-over', output: 'cut_over' }, GIVE_UP_KEY],
   },
   previewAll: (kms, calls) => previewNewKeys(kms, calls, (args) => previewOne(kms, args)),
-  async differences(kms, args) {
-    const spec = isCreationKnown(args) && args.spec === undefined ? specOf(args, kms.region).value : null;
-    const differences = spec === null ? [] : hashDifferences(args, 'copy', spec);
-    return differences.length === 0 || (await copiesOf(kms, args)).length > 0 ? [] : differences;
-  },
+  differences: differencesOf,
   async expect(kms, { args }) {
     const expectation = { kind: 'marker', id: newMark(digestOf(args)) } as const;
     const [copy] = await copiesOf(kms, args);

@@ -116,6 +116,14 @@ export const pointAlias = kmsAction({
       if (target === null)
         return [...newAliasProblems(alias), ...(key === undefined ? [routineNote(`gets ${alias}`)] : change)];
       if (key?.locator.id === target.KeyId) return [aliasInPlace(alias)];
+      const usage = args.like?.listedUsage;
+      // UpdateAlias refuses a key with another usage.
+      if (usage !== undefined && target.KeyUsage !== undefined && target.KeyUsage !== usage)
+        return [
+          block(
+            `${alias} points to a key for ${target.KeyUsage}, and cannot move to one for ${usage}; delete that alias first`,
+          ),
+        ];
       const isOpen = isLater(args, 'previous-key') || isLater(args, 'replace');
       const why = isOpen ? null : await objection(kms, args, target);
       if (why === null) return [...change, note(`${alias} will leave the key ${target.KeyId}`)];

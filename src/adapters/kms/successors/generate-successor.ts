@@ -146,7 +146,7 @@ function generating<Own extends Args>(describe: Describe<Own>) {
     async differences(kms: KmsConnection, args: Partial<Own>) {
       if (!isKnown(args)) return [];
       const successor = successorOf(kms, args, describe(kms, args));
-      return [...differencesOf(successor), ...hashDifferences(args, 'successor', successor.spec)];
+      return [...differencesOf(args.like, successor), ...hashDifferences(args, 'successor', successor.spec)];
     },
     async expect(kms: KmsConnection, { args }: ActionCall<Own>) {
       const expectation = { kind: 'marker', id: newMark(successorDigest(args.like)) } as const;
@@ -204,6 +204,7 @@ export const generateSuccessor = kmsAction({
     input: object({ ...GENERATE_SUCCESSOR.input.fields, ...KMS_FIELDS, 'hmac-hash': hmacHash }),
     outputs: { ...GENERATE_SUCCESSOR.outputs, arn: ARN },
     deviceCalls: { CreateKey: 1 },
+    fixesUsage: true,
     undo: giveUp('key'),
   },
   ...generating<Args & SecretArgs>(secretInKms),
@@ -215,6 +216,7 @@ export const generateSuccessorPair = kmsAction({
     input: object({ ...GENERATE_SUCCESSOR_PAIR.input.fields, ...KMS_FIELDS, 'usage-if-unclear': usageIfUnclear }),
     outputs: { ...GENERATE_SUCCESSOR_PAIR.outputs, arn: ARN },
     deviceCalls: { CreateKey: 1, GetPublicKey: 1 },
+    fixesUsage: true,
     undo: giveUp('private_key'),
   },
   ...generating<Args & Parameters<typeof pairSuccessor>[1]>(pairSuccessor),

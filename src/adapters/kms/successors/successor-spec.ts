@@ -6,10 +6,12 @@
 
 import type { Described } from '../../../device/kit/successors/kinds.ts';
 import { type Difference, keyDifference, OWN_FORMAT } from '../../../keys/differences.ts';
+import { neededUses } from '../../../keys/idle-uses.ts';
 import { type KeyRef, type Usage, usesIn } from '../../../keys/key-record.ts';
 import { hmacSpecOfSuccessor } from '../hmac-keys.ts';
 import { isInChina } from '../identity.ts';
 import { attributesOf, type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel } from '../key-model.ts';
+import { useDifferences } from '../lost-uses.ts';
 import { type Derivation, derive, noValue, usageFor } from '../routes.ts';
 
 export interface SuccessorSpec {
@@ -17,8 +19,6 @@ export interface SuccessorSpec {
   readonly usage: KeyUsage;
   /** The key that KMS will generate. */
   readonly described: Described;
-  /** The uses of the old key that it lacks. */
-  readonly lost: readonly Usage[];
 }
 
 const RSA_SPECS = ['RSA_2048', 'RSA_3072', 'RSA_4096'] as const;
@@ -52,14 +52,6 @@ function specFor(wanted: Described, region: string): Derivation<ImportableSpec> 
   );
 }
 
-/** Some devices set uses that a type of key does not have, such as `decrypt` on an EC key. Nobody misses those. */
-const POSSIBLE_USES: Readonly<Partial<Record<Described['type'], readonly Usage[]>>> = {
-  'generic-secret': ['sign', 'verify', 'derive'],
-  rsa: ['sign', 'decrypt', 'unwrap'],
-  ec: ['sign', 'derive'],
-  other: ['sign'],
-};
-
 /** KMS protects data keys by encrypting them, so a key that only wraps still has a use there. */
 const NEAREST_USE: Readonly<Partial<Record<Usage, Usage>>> = { wrap: 'encrypt', unwrap: 'decrypt' };
 
@@ -89,7 +81,7 @@ export function successorSpec(
   const { value: usage, problem: doubt, blockCause } = usageFor(spec, { ...old, ...(record && { record }) }, wish);
   if (usage === null) return noValue(doubt ?? '', blockCause);
   const attributes = attributesOf({ KeyId: '', Origin: 'AWS_KMS', KeySpec: spec, KeyUsage: usage });
-  const uses = usesIn(wanted.attributes, POSSIBLE_USES[wanted.type]);
+  const uses = neededUses(old.record ?? old.locator, usesIn(wanted.attributes), 'successor');
   if (!uses.some((use) => attributes[NEAREST_USE[use] ?? use] === true))
     return noValue(
       `a KMS key of the spec ${spec} for ${usage} would have none of its uses (${uses.join(', ') || 'none'})`,
@@ -97,13 +89,13 @@ export function successorSpec(
   const { type, bits } = specModel(spec, region);
   const described = { ...wanted, type, bits, attributes };
   const remark = type === 'generic-secret' ? `its successor computes only HMACs with SHA-${bits}` : note;
-  return derive({ spec, usage, described, lost: uses.filter((use) => attributes[use] !== true) }, remark);
+  return derive({ spec, usage, described }, remark);
 }
 
-export function differencesOf({ spec, usage, lost }: SuccessorSpec): readonly Difference[] {
+export function differencesOf(old: KeyRef, successor: SuccessorSpec): readonly Difference[] {
   const format = 'Only AWS KMS reads and writes it, so applications must call the service';
   return [
-    ...lost.map((use) => keyDifference(use, true, `A KMS key has one usage for ever, in this case ${usage}`)),
-    ...(spec === 'SYMMETRIC_DEFAULT' ? [keyDifference(OWN_FORMAT, 'set', format)] : []),
+    ...useDifferences(old, 'successor', successor),
+    ...(successor.spec === 'SYMMETRIC_DEFAULT' ? [keyDifference(OWN_FORMAT, 'set', format)] : []),
   ];
 }

@@ -1,0 +1,27 @@
+/** Applies the usages in a list of keys. They count only in plans whose new keys can have just one usage. */
+import { fixesUsage } from '../../device/action-spec.ts';
+import { listedUsageIn, USAGE_COLUMN } from '../../plan-model/key-list.ts';
+import { isEscrow } from '../../plan-model/model.ts';
+import type { Candidate } from '../decide-items.ts';
+import type { PreviewContext } from '../steps/step-preview.ts';
+
+/** A key with a usage gets the place of its row, so that a block names that row. */
+export function withListedUsages(candidates: readonly Candidate[], { playbook }: PreviewContext): readonly Candidate[] {
+  if (!fixesUsage(playbook.each)) return candidates;
+  return candidates.map((candidate) => {
+    const { source } = candidate;
+    const listedUsage = source.kind === 'key' ? listedUsageIn(source) : undefined;
+    if (source.kind !== 'key' || listedUsage === undefined) return candidate;
+    return Object.assign({}, candidate, { place: source.place, source: Object.assign({}, source, { listedUsage }) });
+  });
+}
+
+/** The escrow stage gets no note, because the column is meant for the stage after it. */
+export function unusedColumnNotes(candidates: readonly Candidate[], context: PreviewContext): readonly string[] {
+  const { each } = context.playbook;
+  const step = each.find(({ spec }) => spec.establishes === 'copy' || spec.establishes === 'successor');
+  if (step === undefined || fixesUsage(each) || isEscrow(context)) return [];
+  if (!candidates.some(({ source }) => source.kind === 'key' && listedUsageIn(source) !== undefined)) return [];
+  const target = context.devices.get(step.target)?.settings.name ?? step.target;
+  return [`the column ${USAGE_COLUMN} has no effect on ${target}`];
+}
