@@ -11,6 +11,7 @@ import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
 import { finalEffectSentences, lastingEffectLines } from '../plan-model/effects.ts';
+import { fixedUsageSentences } from '../plan-model/lost-uses.ts';
 import { hasOwnPlaybook, type PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
 import type { Step } from '../playbook/model.ts';
@@ -123,6 +124,9 @@ export function effectsToSign(plan: PlanHead): string {
   return text.length > EFFECT_CHARACTERS ? `${text.slice(0, EFFECT_CHARACTERS)}... (the plan has the rest)` : text;
 }
 
+export const lossesToSign = (plan: PlanHead): readonly string[] =>
+  fixedUsageSentences(plan).map((sentence) => `Cannot be undone: ${sentence}`);
+
 /** `labels` are those of the first items that the plan processes. */
 export function subjectOf(
   { target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'approval'>>,
@@ -134,7 +138,13 @@ export function subjectOf(
     typeof part === 'string' ? part : String(part.evaluate(scope)),
   );
   const own = statement?.join('').trim() || [];
-  const sentences = [own, plan.workingKeys?.sentences ?? [], quotedTrust(plan), plan.grounds ?? []].flat();
+  const sentences = [
+    own,
+    plan.workingKeys?.sentences ?? [],
+    quotedTrust(plan),
+    plan.grounds ?? [],
+    lossesToSign(plan),
+  ].flat();
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   const fields = {

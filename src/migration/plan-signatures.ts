@@ -19,6 +19,7 @@ import {
   expiryText,
   hasExpired,
   linesToSign,
+  lossesToSign,
   planStatementText,
 } from '../approvals/statement.ts';
 import { quantity } from '../encoding/quantities.ts';
@@ -171,6 +172,7 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const sentences = [
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
+    ...working.flatMap(({ own }) => lossesToSign(own)),
     oldKeysSentence(
       head.from,
       working.flatMap(({ own }) => own.effects ?? []),
