@@ -3,13 +3,14 @@
  * function returns the end of a sentence about the item, or null if the run may go on with it.
  */
 
+import { fixesUsage } from '../../device/action-spec.ts';
 import { dayOf } from '../../encoding/quantities.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
-import { listedHashIn, namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
+import { listedHashIn, namedKey, namedSuccessorIn, USAGE_COLUMN } from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -49,7 +50,7 @@ function whyOtherInputs({ plan, playbook }: PlannedRun, { inputs }: Choices): st
   return null;
 }
 
-function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): string | null {
+function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Choices): string | null {
   const { source } = item;
   if (source.kind !== 'key' || item.action !== 'move' || isEscrow(plan)) return null;
   const { record, newName: planned } = source;
@@ -58,6 +59,8 @@ function whyRenamed({ plan }: PlannedRun, item: PlanItem, choices: Choices): str
     return 'its cell under adopt-successor has changed since this run was planned';
   if (choices.listedHashOf(namedKey(record)) !== listedHashIn(source))
     return 'its cell under hmac-hash has changed since this run was planned';
+  if (fixesUsage(playbook.each) && choices.listedUsageOf(namedKey(record)) !== source.listedUsage)
+    return `its cell under ${USAGE_COLUMN} has changed since this run was planned`;
   // A key that has or had a successor keeps the name of that successor, whatever the list says.
   if (item.refutes || item.successor || successor !== undefined) return null;
   const listed = choices.newNameOf(namedKey(record));
