@@ -1,5 +1,6 @@
 /** Puts a result in the place of its file, and takes it back. */
-import { link, rename } from 'node:fs/promises';
+import { renameSync, statSync } from 'node:fs';
+import { link, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FileMark } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
@@ -25,12 +26,19 @@ interface Swap {
   readonly hasRights: boolean;
 }
 
+/** Leaves out the time of the last change (ctime), because a new link changes it too. Null: there is no such file. */
+function stampOf(path: string): string | null {
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return stats === undefined ? null : `${stats.ino} ${stats.size} ${stats.mtimeNs}`;
+}
+
 /**
  * Puts another file in the place of `path`, and keeps what was there. Refuses if any of the files is not the expected
  * one. Each change can be repeated after a crash. `path` exists at every moment, except on file systems without hard
  * links.
  */
 export async function swap({ path, old, oldPath, next, nextPath, unreadable, hasRights }: Swap): Promise<void> {
+  let compared = stampOf(path);
   const isKept = (await statIfThere(oldPath)) !== null;
   if (isKept && !(await isFile(oldPath, old)))
     throw failed(`${oldPath} already exists and is a different file`, 'Delete it if nobody needs it any more.');
@@ -40,14 +48,22 @@ export async function swap({ path, old, oldPath, next, nextPath, unreadable, has
   // The rights can have changed since the other file was written.
   if (hasRights && (await statIfThere(path)) !== null) await copyRightsAt(path, nextPath);
   // Applications write to `path`, so it is compared last.
-  if (!isMoved && !(await isFile(path, old))) throw failed(`${path} has changed since it was re-encrypted`);
+  const changed = (): KeyferryError => failed(`${path} has changed since it was re-encrypted`);
+  if (!isMoved && !(await isFile(path, old))) throw changed();
+  let isLinked = !isKept;
   if (!isKept) {
     await link(path, oldPath).catch(async (error: NodeJS.ErrnoException) => {
       if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP'].includes(error.code ?? '')) throw error;
       await rename(path, oldPath);
+      [isLinked, compared] = [false, null];
     });
     await syncFolder(dirname(path));
   }
-  await rename(nextPath, path);
+  // The comparison and the disk can take long. Nothing is awaited between this last look and the rename.
+  if (stampOf(path) !== compared) {
+    if (isLinked) await rm(oldPath);
+    throw changed();
+  }
+  renameSync(nextPath, path);
   await syncFolder(dirname(path));
 }
