@@ -1,6 +1,6 @@
 /** Finds the rows that people have added only to the new manifest, because their files need keys too. */
 
-import type { FileStates, ManifestRows } from '../device/built-in/file-states.ts';
+import type { FileStates, LateWrites, ManifestRows } from '../device/built-in/file-states.ts';
 import { formsOfKey } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -33,9 +33,23 @@ export class AddedRows {
 
   /** Returns the new manifests that belong to a device, as they are on disk now. */
   of(serial: string): readonly NewManifest[] {
-    const current = this.#ledger.manifestsOf(serial).map(({ path }) => path);
-    const sources = new Set(current.length > 0 ? current : this.#ledger.files.manifests);
+    const sources = this.#sourcesOf(serial);
     return [...sources].flatMap((source) => (sources.has(`${source}.new`) ? [] : (this.#after(source) ?? [])));
+  }
+
+  /** Returns null unless an application may have written a row only into a replaced manifest of the device. */
+  async lateWritesOf(serial: string): Promise<LateWrites | null> {
+    for (const source of this.#sourcesOf(serial))
+      for (const manifest of [source, `${source}.new`]) {
+        const late = await this.#owner.lateWritesIn(manifest);
+        if (late !== null) return late;
+      }
+    return null;
+  }
+
+  #sourcesOf(serial: string): ReadonlySet<string> {
+    const current = this.#ledger.manifestsOf(serial).map(({ path }) => path);
+    return new Set(current.length > 0 ? current : this.#ledger.files.manifests);
   }
 
   #after(source: string): NewManifest | null {

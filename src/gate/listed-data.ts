@@ -95,6 +95,12 @@ export class ListedData {
     for (const { problem } of manifests)
       if (problem !== null)
         return { reason: `the manifest may list files that need it, and has a mistake (${problem}); correct it` };
+    const late = isReading ? await this.#addedRows.lateWritesOf(locator.serial) : null;
+    if (late !== null)
+      return {
+        ...(late.file !== undefined && { file: late.file }),
+        reason: `a listed file may need it: ${late.reason}`,
+      };
 
     const trials = copies && new CopyTrials(copies, this.#samples);
     const [read, sampled] = [new Readers(), new Readers()];

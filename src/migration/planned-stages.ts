@@ -198,7 +198,10 @@ async function isFinished(plan: Plan, stage: Stage, known: FileKnowledge): Promi
   return plan.items.length > 0 && (await countUnrecorded(plan, stage, known)) === 0;
 }
 
-/** The disk may have been full for the new manifest, or another state directory has made the cut-over. */
+/**
+ * The disk may have been full for the new manifest, or another state directory has made the cut-over. An application
+ * may also have written rows into a replaced version of that manifest.
+ */
 async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStates }: FileKnowledge): Promise<number> {
   let count = 0;
   for (const { action, source } of items) {
@@ -206,7 +209,8 @@ async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStat
     const isBehind = fileStates.isNewRowBehind(await fileStates.observe(source.path), stage.input?.manifest ?? '');
     if (isBehind || !ledger.files.hasFinishedCutOver(source.path)) count += 1;
   }
-  return count;
+  const late = await fileStates.lateWritesIn(`${stage.input?.manifest}.new`);
+  return Math.max(count, late?.rows ?? 0);
 }
 
 const isExposingEscrow = ({ stage, exposesPlaintext, summary }: StageStatus): boolean =>

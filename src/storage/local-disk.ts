@@ -46,3 +46,10 @@ export async function assertLocalDisk(path: string, readStatfs: Statfs = statfs)
   if (name === undefined) return;
   throw new KeyferryError('state-network', `${path} is on ${name}, where locks are not reliable. Nothing was started.`);
 }
+
+/** False for a network file system, and if the system gives no answer. */
+export const isLocalDisk = (path: string): Promise<boolean> =>
+  statfs(path).then(
+    ({ type }) => !NETWORK_FILE_SYSTEMS.has(type >>> 0),
+    () => false,
+  );

@@ -79,7 +79,7 @@ export function ignoreFixedMode(error: unknown): void {
 }
 
 /** File systems answer with these codes if they lack an operation. */
-const UNSUPPORTED = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
+export const UNSUPPORTED = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
 
 function requirePrivate(path: string, mode: number): void {
   if ((mode & 0o077) === 0) return;
@@ -92,7 +92,7 @@ function requirePrivate(path: string, mode: number): void {
  * A rename would delete a device such as /dev/null, or a link such as /dev/stdout, and every program of the computer
  * would miss it.
  */
-function requireReplaceable(path: string): void {
+export function requireReplaceable(path: string): void {
   const stats = lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined || stats.isFile() || stats.isDirectory()) return;
   throw new NotARegularFile(`${path} is a device or a link, not a regular file`);

@@ -1,8 +1,5 @@
 /** Reads and writes the extended attributes of files on Linux, which include their ACLs. Node.js has no such calls. */
-import { constants } from 'node:os';
-import { getSystemErrorName } from 'node:util';
-import type * as Koffi from 'koffi';
-import { configureKoffi } from '../../storage/koffi-settings.ts';
+import { type Libc, loadLibc } from './libc.ts';
 
 /** xattr(7): neither a value nor the list of names is longer. */
 const MAX_BYTES = 64 * 1024;
@@ -18,34 +15,24 @@ let loaded: Promise<ExtendedAttributes | null> | undefined;
 
 /** Returns null on other systems, and without the optional package koffi. */
 export function extendedAttributes(): Promise<ExtendedAttributes | null> {
-  loaded ??= process.platform === 'linux' ? import('koffi').then(bind, () => null) : Promise.resolve(null);
+  loaded ??= loadLibc().then((libc) => libc && bind(libc));
   return loaded;
 }
 
-function bind(koffi: typeof Koffi): ExtendedAttributes {
-  try {
-    configureKoffi(koffi);
-  } catch {
-    // The program that embeds keyferry has used koffi already. The calls below work with any settings.
-  }
-  const library = koffi.load(null);
+function bind(library: Libc): ExtendedAttributes {
   const list = library.func('long flistxattr(int, void *, size_t)');
   const get = library.func('long fgetxattr(int, const void *, void *, size_t)');
   const set = library.func('int fsetxattr(int, const void *, const void *, size_t, int)');
   const remove = library.func('int fremovexattr(int, const void *)');
   const buffer = Buffer.alloc(MAX_BYTES);
-  const checked = (result: number, syscall: string): number => {
-    if (result >= 0) return result;
-    const code = getSystemErrorName(-koffi.errno());
-    throw Object.assign(new Error(`${syscall}: ${code}`), { code, syscall });
-  };
+  const { checked } = library;
   // A name can have any bytes, which latin1 keeps.
   const bytesOf = (name: string): Buffer => Buffer.from(`${name}\0`, 'latin1');
   return {
     read(descriptor) {
       const attributes = new Map<string, Buffer>();
       const length = list(descriptor, buffer, MAX_BYTES);
-      if (length < 0 && koffi.errno() === constants.errno.ENOTSUP) return attributes;
+      if (length < 0 && library.errorCode() === 'ENOTSUP') return attributes;
       const names = buffer.toString('latin1', 0, checked(length, 'listxattr')).split('\0').slice(0, -1);
       for (const name of names) {
         const size = checked(get(descriptor, bytesOf(name), buffer, MAX_BYTES), 'getxattr');

@@ -104,9 +104,9 @@ export async function exists(path: string): Promise<boolean> {
 export const failure = (message: string, cause?: unknown, hint?: string): KeyferryError =>
   new KeyferryError('file-unreadable', message, { scope: 'item', cause, hint });
 
-export async function attempt(path: string, verb: string, work: () => Promise<void>): Promise<void> {
+export async function attempt<T>(path: string, verb: string, work: () => Promise<T>): Promise<T> {
   try {
-    await work();
+    return await work();
   } catch (cause) {
     if (cause instanceof KeyferryError) throw cause;
     const code = cause instanceof Error && 'code' in cause ? String(cause.code) : null;

@@ -17,7 +17,7 @@ import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
 import { columnName, isComment, looksLikeRow, meantColumn } from './manifest-heading.ts';
 
 /** Enough for a million files. */
-const MAX_BYTES = 256 * 1024 * 1024;
+export const MAX_MANIFEST_BYTES = 256 * 1024 * 1024;
 
 /** Each cell is stored in plans and journals, and shown in messages. No path, name or additional data is longer. */
 const MAX_CELL_CHARACTERS = 1_048_576;
@@ -77,8 +77,11 @@ const MAX_KEPT = 4;
 let parsed: readonly { readonly path: string; readonly bytes: Buffer; readonly manifest: Manifest }[] = [];
 
 /** Throws `file-unreadable`, or `manifest-invalid` if a mistake concerns the whole list. */
-export function readManifest(path: string): Manifest {
-  const bytes = readNamedFile(path, 'The manifest', MAX_BYTES);
+export const readManifest = (path: string): Manifest =>
+  manifestFrom(readNamedFile(path, 'The manifest', MAX_MANIFEST_BYTES), path);
+
+/** Throws `manifest-invalid` like `readManifest`. */
+export function manifestFrom(bytes: Buffer, path: string): Manifest {
   const known = parsed.find((each) => each.path === path);
   if (known?.bytes.equals(bytes)) return known.manifest;
   const manifest = parseManifest(bytes, path);
@@ -91,7 +94,7 @@ export function readManifest(path: string): Manifest {
 
 function parseManifest(bytes: Buffer, path: string): Manifest {
   const problems = new Problems();
-  const text = stripByteOrderMark(decodeText(bytes, path, problems, MAX_BYTES) ?? '');
+  const text = stripByteOrderMark(decodeText(bytes, path, problems, MAX_MANIFEST_BYTES) ?? '');
   if (/^\s*\[\s*([{[\]"]|$)/.test(text)) {
     const hint = "write each object on a line of its own, for example with: jq -c '.[]' FILE";
     problems.add({ file: path, line: 1, column: 1 }, 'this is a JSON array, not JSON lines', hint);

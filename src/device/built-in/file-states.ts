@@ -29,6 +29,17 @@ export interface FileStates {
   whyUnreadable(file: FileReading, devices: OpenDevices, sha256?: string): Promise<string | null>;
   /** True if a cut-over would write another row for this file into the new manifest. Ask for its state first. */
   isNewRowBehind(file: FileReading, manifest: string): boolean;
+  /** Returns null unless a replaced version of this manifest may hold something that the manifest lacks. */
+  lateWritesIn(manifest: string): Promise<LateWrites | null>;
+}
+
+export interface LateWrites {
+  /** The number of rows that the next cut-over merges. It is 0 if a person must decide first. */
+  readonly rows: number;
+  /** The file of the first of these rows. */
+  readonly file?: string;
+  /** Says what was found, and how to go on. */
+  readonly reason: string;
 }
 
 export interface StateQuestion {

@@ -4,7 +4,7 @@
  * earlier commit may then be the only place that has an IV, so its rows are not dropped without a reason.
  */
 
-import { stat } from 'node:fs/promises';
+import { hash } from 'node:crypto';
 import type { FileServices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
@@ -17,15 +17,32 @@ import { giveWay } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import { FileNames, listedPath } from '../../../storage/file-names.ts';
+import { statIfThere } from '../../../storage/read-file.ts';
 import type { Manifest } from '../manifest.ts';
+import type { CorrectedRow } from '../new-manifest/kept-versions.ts';
 import { fileFailure } from '../reencryption.ts';
+import { versionOf } from './found-file.ts';
 import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
 import { type Outcome, tryKey, tryKeys } from './result-proof.ts';
 import { failsIfWrong, hasOtherMaterial, takesIvFromRow } from './writer.ts';
 
 type Cells = ManifestRow['values'];
 
-type Run = Pick<FileServices, 'devices' | 'wasListedAs'>;
+interface Run extends Pick<FileServices, 'devices' | 'wasListedAs'> {
+  /** True if an application has written these cells into the new manifest since keyferry first read it. */
+  readonly isRecent?: ((cells: Cells) => boolean) | undefined;
+}
+
+interface RowProof {
+  /** Null if the row is right as it is. */
+  readonly cells: Cells | null;
+  readonly isUnproven?: boolean;
+  /** Set if `cells` replace an IV that only the new manifest had: the SHA-256 of the file, to which it did not belong. */
+  readonly correctedFor?: string;
+}
+
+/** Maps each path to its last proof. A proof holds while the file and its two rows are those of `subject`. */
+export type RowProofs = Map<string, { readonly subject: string; readonly proof: RowProof }>;
 
 export interface CurrentRows {
   /** The rows of the manifest, and after them those that only the earlier new manifest has. */
@@ -34,6 +51,7 @@ export interface CurrentRows {
   readonly changes: ReadonlyMap<number, Cells>;
   /** The files that keep the row of an earlier commit, although neither a record nor a key proves it. */
   readonly unproven: readonly string[];
+  readonly corrected: readonly CorrectedRow[];
 }
 
 export interface ManifestFile {
@@ -45,24 +63,26 @@ export interface ManifestFile {
 export async function currentRows(
   list: ManifestFile,
   earlier: ManifestFile | null,
-  { devices, wasListedAs }: Run,
+  { devices, wasListedAs, isRecent, proofs }: Run & { readonly proofs?: RowProofs },
 ): Promise<CurrentRows> {
   const names = new FileNames();
   const pathOf = ({ values }: ManifestRow): string => listedPath(list.path, values.path ?? '', names);
   const earlierRows = new Map<string, ManifestRow>();
   for (const row of earlier?.manifest.rows ?? []) if (row.problem === null) earlierRows.set(pathOf(row), row);
-  const times = { list: (await stat(list.path)).mtimeMs, earlier: earlier ? (await stat(earlier.path)).mtimeMs : 0 };
+  const times = { list: await writtenAt(list), earlier: await writtenAt(earlier) };
   const rows = [...list.manifest.rows];
   const changes = new Map<number, Cells>();
   const unproven: string[] = [];
+  const corrected: CorrectedRow[] = [];
   const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
-    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices, wasListedAs };
-    const cells = await cellsNow(file, () => unproven.push(row.path ?? path)).catch((cause: unknown) => {
-      // An unreadable file keeps its earlier row, so that the IVs of the other files are still written.
-      const error = fileFailure(path, cause);
-      if (!(error instanceof KeyferryError) || error.code !== 'file-unreadable') throw error;
-      return earlierCells(file);
-    });
+    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices, wasListedAs, isRecent };
+    const subject = hash('sha256', JSON.stringify([versionOf(path), row, file.earlier]), 'base64');
+    const known = proofs?.get(path);
+    const proof = known?.subject === subject ? known.proof : await proveRow(file, list.path === earlier?.path);
+    proofs?.set(path, { subject, proof });
+    const { cells, isUnproven, correctedFor } = proof;
+    if (isUnproven) unproven.push(row.path ?? path);
+    if (correctedFor !== undefined) corrected.push({ path: row.path ?? path, sha256: correctedFor });
     if (cells !== null) changes.set(index, cells);
     return cells;
   };
@@ -87,8 +107,11 @@ export async function currentRows(
     const index = rows.push({ place: '', values, others, problem: null, text: '' }) - 1;
     changes.set(index, { ...values, ...(await look(index, path, values)) });
   }
-  return { rows, changes, unproven };
+  return { rows, changes, unproven, corrected };
 }
+
+const writtenAt = async (file: ManifestFile | null): Promise<number> =>
+  Number((file && (await statIfThere(file.path)))?.mtimeNs ?? 0) / 1e6;
 
 /**
  * Returns the first mistake in a row of the earlier new manifest that may hold the only copy of an IV, or null. That
@@ -104,11 +127,28 @@ export async function mistakeInNewRows(list: ManifestFile, earlier: ManifestFile
   for (const { values, text, problem } of wrong) {
     if (texts.has(text)) continue;
     if (values.path === undefined || !paths.has(values.path)) return problem;
-    const file = await readListedFile(listedPath(list.path, values.path, names));
-    const isDescribed = file.isOriginal || file.inPlace !== null;
-    if (!isDescribed && (file.latest !== null || file.hasOriginal)) return problem;
+    if (await needsItsRow(listedPath(list.path, values.path, names))) return problem;
   }
   return null;
+}
+
+/** True if the earlier new manifest has no row for a listed file whose IV only that row could give. */
+export async function lacksNeededRow(list: ManifestFile, earlier: ManifestFile): Promise<boolean> {
+  const paths = new Set(earlier.manifest.rows.map(({ values }) => values.path));
+  const names = new FileNames();
+  for (const [index, { values }] of list.manifest.rows.entries()) {
+    if (values.path === undefined || paths.has(values.path)) continue;
+    await giveWay(index);
+    // No record describes a file that cannot be read.
+    if (await needsItsRow(listedPath(list.path, values.path, names)).catch(() => true)) return true;
+  }
+  return false;
+}
+
+async function needsItsRow(path: string): Promise<boolean> {
+  const file = await readListedFile(path);
+  const isDescribed = file.isOriginal || file.inPlace !== null;
+  return !isDescribed && (file.latest !== null || file.hasOriginal);
 }
 
 interface ListedFile extends Run {
@@ -124,10 +164,58 @@ interface ListedFile extends Run {
 const isCopiedRow = ({ path, earlier, wasListedAs }: ListedFile): boolean =>
   earlier === undefined || wasListedAs?.(path, earlier) === true;
 
+/** `isOwnPlace` is true if the two manifests are one file. */
+async function proveRow(file: ListedFile, isOwnPlace: boolean): Promise<RowProof> {
+  const { path } = file;
+  try {
+    const seen = await readListedFile(path, readRecord(path), { isQuick: true });
+    let isUnproven = false;
+    const cells = await cellsNow(file, seen, () => {
+      isUnproven = true;
+    });
+    return (await withRowAhead(file, seen, { cells, isOwnPlace })) ?? { cells, isUnproven };
+  } catch (cause) {
+    // An unreadable file keeps its earlier row, so that the IVs of the other files are still written.
+    const error = fileFailure(path, cause);
+    if (!(error instanceof KeyferryError) || error.code !== 'file-unreadable') throw error;
+    return { cells: earlierCells(file) };
+  }
+}
+
+/**
+ * An application can write the row first, and its file afterwards. Until then, the record still describes the file, and
+ * the row looks wrong. So a recent row stays, and an older one is corrected only if its IV is kept. Returns null if the
+ * row has nothing that would be lost.
+ */
+async function withRowAhead(
+  file: ListedFile,
+  { path, latest, inPlace, isOriginal }: FileReading,
+  { cells, isOwnPlace }: { readonly cells: Cells | null; readonly isOwnPlace: boolean },
+): Promise<RowProof | null> {
+  const { row, earlier, times } = file;
+  const content = inPlace?.result ?? (isOriginal ? latest?.original : undefined);
+  if (earlier === undefined || latest === null || content === undefined) return null;
+  if (cells === null && isOwnPlace) return null;
+  const versions = [latest, latest.replaces, latest.earlier].flatMap((each) =>
+    each ? [each.original, each.result] : [],
+  );
+  const isKnown = (name: 'iv' | 'aad'): boolean =>
+    earlier[name] === undefined ||
+    [...versions, ...(isOwnPlace ? [] : [row])].some(
+      (each) => each[name]?.toLowerCase() === earlier[name]?.toLowerCase(),
+    );
+  const hasOwnIv = !isKnown('aad') || (content.isIvInFront !== true && !isKnown('iv'));
+  const hasOwnKey = earlier.key !== row.key && !versions.some((each) => isNameOf(earlier.key, each));
+  if (!(hasOwnIv || hasOwnKey) || isCopiedRow(file)) return null;
+  if (file.isRecent?.(earlier)) return { cells: earlierCells(file), isUnproven: true };
+  // A row from before the cut-over of this result belongs to a former content of the file.
+  const isFormer = inPlace !== null && times.earlier < Number((await statIfThere(path))?.ctimeNs) / 1e6;
+  return hasOwnIv && !isFormer ? { cells, correctedFor: content.sha256 } : null;
+}
+
 /** Returns null if the row is right as it is. */
-async function cellsNow(file: ListedFile, onUnproven: () => void): Promise<Cells | null> {
-  const { path, row, times } = file;
-  const seen = await readListedFile(path, readRecord(path), { isQuick: true });
+async function cellsNow(file: ListedFile, seen: FileReading, onUnproven: () => void): Promise<Cells | null> {
+  const { row, times } = file;
   const { latest: record, inPlace, isOriginal } = seen;
   if (record === null) {
     if (isCopiedRow(file)) return null;

@@ -15,6 +15,17 @@ export const fileStampOf = (stats: BigIntStats): FileStamp => ({
 export const isSameMark = (a: FileStamp, b: FileStamp): boolean =>
   a.size === b.size && a.modified === b.modified && a.inode === b.inode;
 
+/** Returns a text that changes whenever the file is written or replaced. Undefined: there is no such file. */
+export function versionOf(path: string): string | undefined {
+  try {
+    const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+    return stats && `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
+  } catch {
+    // Whoever reads the file names the cause.
+    return 'unreadable';
+  }
+}
+
 export interface Comparison {
   /**
    * If true, size and time are enough for a large file. Programs such as rsync set the time, so use this only if no

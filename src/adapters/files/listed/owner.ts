@@ -1,17 +1,23 @@
 /** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
 
-import { statSync } from 'node:fs';
 import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import { type FileReading, isFormerKey, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
-import type { FileState, FileStates, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
+import type {
+  FileState,
+  FileStates,
+  LateWrites,
+  ListedRow,
+  StateQuestion,
+} from '../../../device/built-in/file-states.ts';
 import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/files-adapter.ts';
 import type { Locator } from '../../../keys/key-record.ts';
 import { FileNames } from '../../../storage/file-names.ts';
+import { KeptRows } from '../new-manifest/late-writes.ts';
 import { manifestFiles } from '../source-files.ts';
 import { objectionTo } from './corrected-row.ts';
 import { isBehind } from './current-rows.ts';
 import { formOf } from './file-form.ts';
-import { FoundFile } from './found-file.ts';
+import { FoundFile, versionOf } from './found-file.ts';
 import { ManifestIndex } from './manifest-rows.ts';
 import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
 import { type KnownMarks, whyUnreadable } from './result-proof.ts';
@@ -40,11 +46,13 @@ export class ListedFileOwner implements FileStates {
   readonly #readByOldRow = new Set<string>();
   readonly #marks: KnownMarks | undefined;
   readonly #fileNames: FileNames | undefined;
+  readonly #keptRows: KeptRows;
 
   constructor(reads: 'once' | 'each-time') {
     this.#readsOnce = reads === 'once';
     this.#marks = this.#readsOnce ? new WeakMap() : undefined;
     this.#fileNames = this.#readsOnce ? new FileNames() : undefined;
+    this.#keptRows = new KeptRows(this.#readsOnce);
   }
 
   manifestAt(path: string): ManifestIndex | null {
@@ -55,7 +63,9 @@ export class ListedFileOwner implements FileStates {
     const known = this.#manifest(manifest);
     const files = known.files ?? (await manifestFiles(manifest, onProgress, this.#fileNames));
     if (this.#readsOnce && files.length <= MAX_FILES) known.files = files;
-    return files;
+    // The new manifest of an earlier migration is the list of this one. A conversion by an outdated row damages a file.
+    const late = await this.lateWritesIn(manifest);
+    return late === null ? files : files.map((file) => ({ ...file, problem: `${file.place}: ${late.reason}` }));
   }
 
   rowsOf(path: string, manifest: string | null): readonly ListedRow[] {
@@ -83,12 +93,15 @@ export class ListedFileOwner implements FileStates {
 
   async stateOf(file: FileReading, question: StateQuestion): Promise<FileState> {
     const { manifest, cells, key } = question;
-    const { record } = file.current;
+    const { state, record } = file.current;
+    // A row in a replaced version of the new manifest matters only for a file that no record describes.
+    const lateRow =
+      manifest !== null && state === 'none' ? this.#keptRows.rowOf(file.path, `${manifest}.new`) : undefined;
     const seen: Observation = {
       file,
       manifest,
       rows: cells === undefined ? this.rowsOf(file.path, manifest) : [{ values: cells, problem: null }],
-      newRows: this.#newRowsOf(file.path, manifest),
+      newRows: this.#newRowsOf(file.path, manifest).concat(lateRow ?? []),
       hasNewManifest: manifest !== null && this.manifestAt(`${manifest}.new`)?.isReadable === true,
       hasMovedOn: record !== null && key !== undefined && isFormerKey(record, key),
     };
@@ -106,6 +119,10 @@ export class ListedFileOwner implements FileStates {
     if (isRewritten(file) && this.#readByOldRow.has(file.path)) return true;
     const row = this.rowsOf(file.path, manifest).at(-1)?.values;
     return row !== undefined && isBehind(file, row, this.#newRowsOf(file.path, manifest).at(-1)?.values);
+  }
+
+  lateWritesIn(manifest: string): Promise<LateWrites | null> {
+    return this.#keptRows.lateWritesIn(manifest);
   }
 
   /** The cut-over and the gate themselves refuse a new manifest that cannot be read. */
@@ -129,16 +146,6 @@ export class ListedFileOwner implements FileStates {
     const read = { version, index: version === undefined ? null : new ManifestIndex(path, this.#fileNames) };
     this.#manifests.set(path, read);
     return read;
-  }
-}
-
-function versionOf(path: string): string | undefined {
-  try {
-    const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
-    return stats && `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
-  } catch {
-    // The index names the cause.
-    return 'unreadable';
   }
 }
 
