@@ -27,40 +27,46 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
-describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba'])('the surface of release %s', (release) => {
-  const released = surfaceOf(release);
+describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
+  'the surface of release %s',
+  (release) => {
+    const released = surfaceOf(release);
 
-  test.each([
-    ['commands', commandOptions],
-    ['errorCodes', errorCodes],
-    ['playbooks', () => playbookInputs().entries],
-    ['actions', () => actionArguments().entries],
-  ] as const)('has all of its %s', (section, current) => {
-    expect(missing(released[section], current())).toEqual([]);
-  });
-
-  test('has all JSON fields, and all CSV columns in their places', async () => {
-    const { json, csv } = await outputFields({ json: Object.keys(released.json), csv: Object.keys(released.csv) });
-    expect([...missing(released.json, json), ...missing(released.csv, csv)]).toEqual([]);
-  });
-
-  test('requires no further input or argument', () => {
-    const required = Object.entries({
-      ...playbookInputs().required,
-      ...actionArguments().required,
-      ...migrationFields().required,
+    test.each([
+      ['commands', commandOptions],
+      ['errorCodes', errorCodes],
+      ['playbooks', () => playbookInputs().entries],
+      ['actions', () => actionArguments().entries],
+    ] as const)('has all of its %s', (section, current) => {
+      expect(missing(released[section], current())).toEqual([]);
     });
-    const ofReleased = Object.fromEntries(required.filter(([name]) => name in released.required));
-    expect(Object.keys(ofReleased).sort()).toEqual(Object.keys(released.required).sort());
-    expect(missing(ofReleased, released.required)).toEqual([]);
-  });
-});
 
-test.each(['853354b1', '20f977f8', '0f64ddba'])('migration.yaml has all fields of release %s', (release) => {
-  expect(missing(surfaceOf(release).files, migrationFields().entries)).toEqual([]);
-});
+    test('has all JSON fields, and all CSV columns in their places', async () => {
+      const { json, csv } = await outputFields({ json: Object.keys(released.json), csv: Object.keys(released.csv) });
+      expect([...missing(released.json, json), ...missing(released.csv, csv)]).toEqual([]);
+    });
 
-test.each(['97c406a7', '853354b1', '20f977f8', '0f64ddba'])(
+    test('requires no further input or argument', () => {
+      const required = Object.entries({
+        ...playbookInputs().required,
+        ...actionArguments().required,
+        ...migrationFields().required,
+      });
+      const ofReleased = Object.fromEntries(required.filter(([name]) => name in released.required));
+      expect(Object.keys(ofReleased).sort()).toEqual(Object.keys(released.required).sort());
+      expect(missing(ofReleased, released.required)).toEqual([]);
+    });
+  },
+);
+
+test.each(['853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
+  'migration.yaml has all fields of release %s',
+  (release) => {
+    expect(missing(surfaceOf(release).files, migrationFields().entries)).toEqual([]);
+  },
+);
+
+test.each(['97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
   'the package has all values and types that release %s exports',
   async (release) => {
     const { library, types } = surfaceOf(release);
