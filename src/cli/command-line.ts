@@ -123,6 +123,35 @@ async function followMigration(shell: Shell, program: Command, command: Command)
   const beside = join(dirname(migration), devices);
   if (!hasDevices && !existsSync(devices) && existsSync(beside))
     program.setOptionValueWithSource('devices', beside, 'cli');
+  if (found.home === home) return;
+  const { linkHome } = await import('../session/project/linked-homes.ts');
+  linkHome({ home: found.home, devices: command.optsWithGlobals<CommonOptions>().devices });
+}
+
+/** These commands read or continue runs, like all that take the argument RUN. */
+const ABOUT_ALL_RUNS = ['overview', 'runs', 'prune'];
+
+/** Points the default state directory at the one that `--migration` has chosen in this working folder before. */
+async function followLinks(shell: Shell, program: Command, command: Command): Promise<void> {
+  const { LINKS_FILE } = await import('../session/project/find-project.ts');
+  if (!existsSync(LINKS_FILE) || isTyped(command, 'home') || isTyped(command, 'migration')) return;
+  const { linkedHomes } = await import('../session/project/linked-homes.ts');
+  const { home, devices, folder } = command.optsWithGlobals<CommonOptions>();
+  const takesRun = command.registeredArguments[0]?.name() === 'RUN';
+  const subject = takesRun ? command.args[0] : undefined;
+  const isAboutRuns = takesRun || ABOUT_ALL_RUNS.includes(command.name());
+  const isResuming = command.name() === 'resume' && subject === undefined;
+  const purpose = isResuming ? 'unfinished-run' : isAboutRuns ? 'runs' : 'devices';
+  const [found, ...others] = await linkedHomes({ home, devices, purpose, subject, hasProject: folder !== undefined });
+  if (found === undefined) return;
+  program.setOptionValueWithSource('home', found, 'cli');
+  shell.io.carried = carriedBy(command);
+  const using = `Using the state directory ${resolve(found)}.`;
+  if (others.length === 0) return await shell.mention(using);
+  const options = others.map((other) => `--home ${quotedPath(other)}`).join(' or ');
+  await shell.notice(
+    `${using} It does not know the other migrations that were run from this folder. For those, add ${options}.`,
+  );
 }
 
 export function createProgram(shell: Shell): Command {
@@ -163,7 +192,9 @@ export function createProgram(shell: Shell): Command {
     shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
     if (isTyped(command, 'migration')) await followMigration(shell, program, command);
     shell.io.carried = carriedBy(command);
-    if (!WITHOUT_PROJECT.includes(command.name())) await enterProject(shell, program, command);
+    if (WITHOUT_PROJECT.includes(command.name())) return;
+    await enterProject(shell, program, command);
+    await followLinks(shell, program, command);
   });
   addStartCommands(program, shell);
   addMigrationCommands(program, shell);

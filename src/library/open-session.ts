@@ -17,9 +17,11 @@ import { jsonReport, statusJson, summaryJson } from '../report/json.ts';
 import { planJson } from '../report/plan-json.ts';
 import type { Caller, SessionOptions } from '../session/caller.ts';
 import { findRun } from '../session/project/find-run.ts';
+import { linkedHomes } from '../session/project/linked-homes.ts';
 import { otherHomeOf, secondHomeNotice } from '../session/project/named-migration.ts';
 import { readPlaybook } from '../session/project/named-playbook.ts';
 import { readDevices } from '../session/project/read-devices.ts';
+import { isMigrationFile, USUAL_MIGRATION } from '../session/project/read-migration.ts';
 import { readRun, recordOf } from '../session/project/read-run.ts';
 import { withDatabase } from '../session/project/shared-database.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
@@ -48,6 +50,18 @@ import type {
   SessionSettings,
 } from './session.ts';
 
+/** A program shares the state directory that commands with the same devices file use in its working folder. */
+async function usualHome(devices: string): Promise<string> {
+  const home = '.keyferry';
+  const [linked] = await linkedHomes({
+    home,
+    devices,
+    purpose: 'devices',
+    hasProject: isMigrationFile(USUAL_MIGRATION),
+  });
+  return linked ?? home;
+}
+
 /** Checks the devices file, and opens no device. A session holds nothing between its calls, so it has no `close`. */
 export async function openSession(settings: SessionSettings): Promise<Session> {
   requireKnownOptions('openSession', settings ?? {});
@@ -56,7 +70,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       hint: "Call it as in: openSession({ devices: 'devices.yaml' })",
     });
   const { journal } = settings;
-  const home = resolve(settings.home ?? '.keyferry');
+  const home = resolve(settings.home ?? (await usualHome(settings.devices)));
   const places = {
     devices: resolve(settings.devices),
     hasDevices: true,

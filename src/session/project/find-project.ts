@@ -8,6 +8,9 @@ import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import type { SessionOptions } from '../caller.ts';
 import { isMigrationFile, USUAL_MIGRATION } from './read-migration.ts';
 
+/** Leads from the working folder to the state directories that were used from there, see linked-homes.ts. */
+export const LINKS_FILE = '.keyferry-links';
+
 /**
  * Returns the relative path of the nearest folder with migration.yaml. A folder with devices or runs of its own ends
  * the search, so that a command in a rehearsal never reaches the real devices above it.

@@ -15,10 +15,10 @@ export interface UsualPlaces {
   readonly hasDevices: boolean;
 }
 
-const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
+export const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
 
 /** A state directory that cannot be read may have a history. */
-function hasHistory(home: string): boolean {
+export function hasHistory(home: string): boolean {
   try {
     return HISTORY.some((name) => existsSync(join(home, name)) && readdirSync(join(home, name)).length > 0);
   } catch {
