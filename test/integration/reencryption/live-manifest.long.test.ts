@@ -293,6 +293,15 @@ describe('the update of a manifest', () => {
     expect(textOf(NEW)).toBe('path,key,algorithm,iv\n');
   });
 
+  test('an application that writes whenever keyferry waits for the disk does not hold it up', async () => {
+    let count = 0;
+    const application = (call: string): void => {
+      if (call === 'open') appendFileSync(at(NEW), rowWith(IV, `file-${count++}`));
+    };
+    await betweenCalls({ name: NEW }, application, update);
+    expect([textOf(NEW).split(IV).length - 1, ivOf('file-b'), leftovers()]).toEqual([count, ivOfResult('file-b'), []]);
+  });
+
   test('keyferry gives up if an application never pauses, and loses none of its rows', async () => {
     let count = 0;
     const application = () => appendFileSync(at(NEW), rowWith(IV, `file-${count++}`));

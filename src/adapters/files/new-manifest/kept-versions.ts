@@ -120,12 +120,13 @@ function readReplacement(version: string): Replacement | null {
 
 type Finish = WriteOptions['finish'];
 
-async function writeReplacement(version: string, replacement: Replacement, finish: Finish): Promise<void> {
-  const { read, written, corrected } = replacement;
+function recordBytes({ read, written, corrected }: Replacement): Buffer {
   const head: RecordHead = { format: 1, readBytes: read.length, writtenBytes: written?.length ?? null, corrected };
-  const content = Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), read, written ?? Buffer.alloc(0)]);
-  await writeThrough(unfinishedName(recordOf(version)), recordOf(version), content, finish);
+  return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), read, written ?? Buffer.alloc(0)]);
 }
+
+const writeReplacement = (version: string, replacement: Replacement, finish: Finish): Promise<void> =>
+  writeThrough(unfinishedName(recordOf(version)), recordOf(version), recordBytes(replacement), finish);
 
 async function writeThrough(temporary: string, path: string, content: Buffer, finish: Finish): Promise<void> {
   await removeFile(temporary);
@@ -136,6 +137,11 @@ async function writeThrough(temporary: string, path: string, content: Buffer, fi
     await removeFile(temporary).catch(() => undefined);
     throw error;
   }
+}
+
+async function writeUnsynced(path: string, content: Buffer, finish: Finish): Promise<void> {
+  writeFileSync(path, content, { flag: 'wx', mode: 0o600 });
+  await finish?.(path);
 }
 
 /** Returns false if an application has created the manifest first. */
@@ -175,11 +181,25 @@ async function publishPlainly(draft: string, manifest: string): Promise<void> {
   await removeFile(draft);
 }
 
+interface ReplaceOptions {
+  /** Gives each new file the rights of the manifest. */
+  readonly finish: Finish;
+  /**
+   * Waits for the disk only after the rename, because a busy application leaves no time for that before. A power
+   * failure can then leave an empty manifest, but the kept version still has all that the application has written.
+   */
+  readonly isHurried: boolean;
+}
+
 /**
  * Returns false if an application has written the manifest since it was read, so that the caller must read it again.
- * `finish` gives each new file the rights of the manifest. Rejects with errors of the file system.
+ * Rejects with errors of the file system.
  */
-export async function replaceManifest(manifest: string, replacement: Replacement, finish: Finish): Promise<boolean> {
+export async function replaceManifest(
+  manifest: string,
+  replacement: Replacement,
+  { finish, isHurried }: ReplaceOptions,
+): Promise<boolean> {
   const { read, written } = replacement;
   requireReplaceable(manifest);
   const rename = await atomicRename();
@@ -187,9 +207,14 @@ export async function replaceManifest(manifest: string, replacement: Replacement
   const numbers = namesIn(folder).map((name) => Number.parseInt(name, 10));
   const version = join(folder, String(Math.max(0, ...numbers) + 1));
   mkdirSync(folder, { recursive: true });
-  await syncFolder(dirname(manifest));
-  await writeReplacement(version, replacement, finish);
-  if (written !== null) await writeThrough(unfinishedName(manifest), draftOf(version), written, finish);
+  if (isHurried) {
+    await writeUnsynced(recordOf(version), recordBytes(replacement), finish);
+    if (written !== null) await writeUnsynced(draftOf(version), written, finish);
+  } else {
+    await syncFolder(dirname(manifest));
+    await writeReplacement(version, replacement, finish);
+    if (written !== null) await writeThrough(unfinishedName(manifest), draftOf(version), written, finish);
+  }
 
   // Nothing is awaited between this comparison and the rename, so an application seldom writes in between.
   if (!isSameContent(bytesIfThere(manifest), read)) {
@@ -203,6 +228,8 @@ export async function replaceManifest(manifest: string, replacement: Replacement
     renameSync(manifest, version);
     isReplaced = await publish(draftOf(version), manifest, rename);
   }
+  if (isHurried)
+    for (const file of [recordOf(version), ...(written === null ? [] : [manifest])]) await syncToDisk(file);
   await syncFolder(folder);
   await syncFolder(dirname(manifest));
   return isReplaced;

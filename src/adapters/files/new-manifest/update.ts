@@ -38,8 +38,12 @@ import { writersOf } from './system-calls.ts';
 /** The number of files that a notice names. */
 const NAMED_FILES = 10;
 
-/** keyferry gives up if applications write the manifest during so many attempts. */
-const MAX_ATTEMPTS = 100;
+/** After so many attempts, keyferry no longer waits for the disk between its reading and the replacement. */
+const CALM_ATTEMPTS = 3;
+
+/** keyferry gives up after so many further attempts, or when these have taken so long. */
+const MAX_HURRIED_ATTEMPTS = 100;
+const MAX_HURRIED_MS = 60_000;
 
 /** An application gets about three seconds to finish a write that keyferry has seen half-way. */
 const PAUSE_MS = 100;
@@ -67,6 +71,7 @@ export class ManifestUpdate {
   /** The cells of each row at the first reading. */
   #firstRows: ReadonlySet<string> | undefined;
   #isWritten = false;
+  #isHurried = false;
   #hasLostRights = false;
 
   /** A playbook may write the manifest in its own place, so `old` and `file` can be the same. */
@@ -88,17 +93,26 @@ export class ManifestUpdate {
   }
 
   async #attempts(): Promise<string> {
-    for (let count = 0; count < MAX_ATTEMPTS; count += 1) {
-      const reading = await this.#completeReading();
-      const list = this.#listIn(reading);
-      const current = await this.#prove(list, reading);
-      const content = this.#contentFor(list, current, reading);
-      const last = await attempt(this.#file, 'write', () => this.#write(reading, content, current));
-      if (last !== null) return await this.#finish(last, current);
-    }
+    let path: string | null = null;
+    for (let count = 0; path === null && count < CALM_ATTEMPTS; count += 1) path = await this.#attempt();
+    this.#isHurried = true;
+    const end = performance.now() + MAX_HURRIED_MS;
+    for (let count = 0; path === null && count < MAX_HURRIED_ATTEMPTS && performance.now() < end; count += 1)
+      path = await this.#attempt();
+    if (path !== null) return path;
     throw failure(
-      `applications wrote ${this.#file} during each of ${MAX_ATTEMPTS} attempts to replace it; nothing of theirs is lost, but they must pause while keyferry writes it`,
+      `applications wrote ${this.#file} during each attempt to replace it; nothing of theirs is lost, but they must pause while keyferry writes it`,
     );
+  }
+
+  /** Returns null if an application has written meanwhile. */
+  async #attempt(): Promise<string | null> {
+    const reading = await this.#completeReading();
+    const list = this.#listIn(reading);
+    const current = await this.#prove(list, reading);
+    const content = this.#contentFor(list, current, reading);
+    const last = await attempt(this.#file, 'write', () => this.#write(reading, content, current));
+    return last && (await this.#finish(last, current));
   }
 
   async #completeReading(): Promise<ManifestReading> {
@@ -169,7 +183,8 @@ export class ManifestUpdate {
     // The rows of a version in doubt stay late, because such a version is never marked as read.
     const isMerged =
       last.lateRows.size === 0 || hasSameRows([...last.lateRows.values()], [...reading.lateRows.values()]);
-    return isMerged && isSameContent(last.bytes, content) ? last : null;
+    // An application may have saved an outdated copy over the new version.
+    return isMerged && (!isChanged || isSameContent(last.bytes, content)) ? last : null;
   }
 
   async #replace(reading: ManifestReading, written: Buffer | null, { corrected }: CurrentRows): Promise<boolean> {
@@ -184,7 +199,11 @@ export class ManifestUpdate {
       await removeFile(file);
       return true;
     }
-    return await replaceManifest(file, { read, written, corrected }, this.#rightsOf(file));
+    return await replaceManifest(
+      file,
+      { read, written, corrected },
+      { finish: this.#rightsOf(file), isHurried: this.#isHurried },
+    );
   }
 
   /** Applications read and write the manifest. If its rights cannot be kept, they still need their IVs. */
