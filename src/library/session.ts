@@ -18,7 +18,7 @@ import type {
 export interface SessionSettings {
   /** The path of the devices file. */
   readonly devices: string;
-  /** The folder for the runs and their journals. Default: `.keyferry`, or the one that commands use with these devices. */
+  /** The folder for the runs and journals. Default: `.keyferry`, or the one that commands use with these devices. */
   readonly home?: string;
   /** The address of a PostgreSQL database for the journals. */
   readonly journal?: string;

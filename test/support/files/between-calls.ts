@@ -1,4 +1,4 @@
-/** Lets an application act between two calls of this process to the file system, and takes features from that system. */
+/** Lets an application act between two calls to the file system, and takes features from that system. */
 import fs, { promises } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { loadLibc } from '../../../src/adapters/files/libc.ts';
@@ -8,7 +8,7 @@ export type FileSystem = 'local' | 'plain' | 'no-links';
 
 type Call = (...args: readonly unknown[]) => unknown;
 
-/** While `work` runs, calls `before` ahead of each call that creates, renames or deletes a path which contains `name`. */
+/** During `work`, calls `before` ahead of each call that opens, renames or deletes a path which contains `name`. */
 export async function betweenCalls<Result>(
   { name, system = 'local' }: { readonly name: string; readonly system?: FileSystem },
   before: (call: string) => void,

@@ -37,7 +37,7 @@ interface RowProof {
   /** Null if the row is right as it is. */
   readonly cells: Cells | null;
   readonly isUnproven?: boolean;
-  /** Set if `cells` replace an IV that only the new manifest had: the SHA-256 of the file, to which it did not belong. */
+  /** The SHA-256 of the file. It is set if `cells` replace an IV that only the new manifest had. */
   readonly correctedFor?: string;
 }
 

@@ -251,7 +251,7 @@ export async function markAsRead(version: KeptVersion, finish: Finish): Promise<
   if (isInterrupted) await removeFile(draftOf(path));
 }
 
-/** Deletes a version that holds nothing new, unless a program may still write into it. Returns true if it is deleted. */
+/** Deletes a version that holds nothing new. Returns false if it stays, because a program may still write it. */
 export async function releaseVersion({ path, bytes }: KeptVersion): Promise<boolean> {
   if ((await writersOf(path)) !== 'none' || !isSameContent(bytesIfThere(path), bytes)) return false;
   await removeFile(path);

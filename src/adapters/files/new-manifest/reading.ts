@@ -32,7 +32,7 @@ export interface ManifestReading {
   readonly versions: readonly JudgedVersion[];
   /** The rows that applications have written only into a kept version. They belong into the manifest. */
   readonly lateRows: Rows;
-  /** Such rows, if an application has also changed them in the manifest. Nothing shows which change is the later one. */
+  /** The rows that were changed both in a kept version and in the manifest. Nothing shows which change came last. */
   readonly disputedRows: Rows;
 }
 
@@ -80,7 +80,7 @@ function manifestIn(path: string, bytes: Buffer | null, kept: readonly KeptVersi
   const interrupted = kept.findLast(({ isInterrupted }) => isInterrupted);
   const former = interrupted && parsed(interrupted.bytes, path);
   if (!former) return bytes && (parsed(bytes, path) ?? 'foreign');
-  // While a replacement is interrupted, the manifest is missing or unfinished, or has only rows that were appended since.
+  // After an interrupted replacement, the manifest is missing or unfinished, or has only rows that were appended.
   const draft = interrupted.replacement?.written ?? Buffer.alloc(0);
   if (bytes === null || (bytes.length < draft.length && draft.subarray(0, bytes.length).equals(bytes)))
     return { ...former, rows: [] };
