@@ -251,6 +251,8 @@ export interface Finding {
   readonly wayToAnother?: string | undefined;
   /** For `note`: the name of the new key, if the device accepts it although another key has this label and id. */
   readonly sharedName?: Locator;
+  /** For a `duplicate` of a private key: the key that was found by its public key, which it has yet to prove. */
+  readonly privateCopy?: Locator | undefined;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
   /**
@@ -260,6 +262,7 @@ export interface Finding {
    * exist. refused-type: the target takes no key of this type. lacks-subject: nothing says whom a CSR is for.
    * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
    * lost-restrictions: the key could move if the operator accepted a loss with allow-lost.
+   * For `note`. no-pair-proof: the new private key would neither show nor prove its public key.
    */
   readonly cause?:
     | 'lost-certificates'
@@ -270,7 +273,8 @@ export interface Finding {
     | 'lacks-subject'
     | 'lacks-usage'
     | 'lacks-hash'
-    | 'lost-restrictions';
+    | 'lost-restrictions'
+    | 'no-pair-proof';
   /** For the cause lacks-usage: the usages to choose from. For lost-restrictions: the names for allow-lost. */
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
@@ -427,6 +431,11 @@ export interface FingerprintRequest {
    * `verification-failed`.
    */
   readonly byUse?: boolean;
+  /**
+   * Answer null for a private key that has neither shown nor proven its public key. Only a device that can take this
+   * public key from another object, as PKCS#11 tokens do, needs to read this field.
+   */
+  readonly withoutHints?: boolean;
 }
 
 /**

@@ -71,7 +71,7 @@ import { keepsFailing } from './objects/template.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
 import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey, withAnyHash } from './operations/fingerprints.ts';
-import { hasForeignPublicKey } from './operations/pair-proof.ts';
+import { pairingOf, twinsOf } from './operations/pair-proof.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { dropRefusedAttributes } from './probes/optional-attributes.ts';
@@ -253,9 +253,11 @@ export class Pkcs11Device
       () => `fingerprint the ${inWords(key.locator)}`,
       async () => {
         const handle = await locate(token, key);
-        const facts = await token.recentFacts(handle, key.locator.class);
-        if (request.byUse === true && (await hasForeignPublicKey(token, facts)))
-          throw token.fail('verification-failed', `the ${inWords(key.locator)} does not belong to its public key.`);
+        const found = await token.recentFacts(handle, key.locator.class);
+        const isProven = found.class !== 'private' || (await this.#isProven(found, request));
+        if (!isProven && request.withoutHints === true && !(await isUnfinished(token, found, methods))) return null;
+        // The proof may have shown a public key that no object has.
+        const facts = token.cache.recentFacts(handle) ?? found;
         const keyFingerprint = await fingerprintKey(token, facts, salt, methods);
         if (keyFingerprint === null && (await isUnfinished(token, facts, methods))) {
           throw token.fail('key-unfinished', `the ${inWords(key.locator)} contains no usable key.`);
@@ -265,6 +267,26 @@ export class Pkcs11Device
         return await withAnyHash(token, facts, salt, { own: keyFingerprint, expected });
       },
     );
+  }
+
+  /** Rejects if a use shows that the private key, or another one with its name, does not belong to its public key. */
+  async #isProven(key: KeyFacts, { byUse = false, withoutHints = false }: FingerprintRequest): Promise<boolean> {
+    const token = this.#token;
+    if (!byUse && !withoutHints) return false;
+    const keys = [key, ...(await twinsOf(token, key))];
+    let isProven = true;
+    for (const each of keys) {
+      const pairing = await pairingOf(token, each, { byUse, mayCopy: withoutHints });
+      if (pairing === 'foreign')
+        throw token.fail('verification-failed', `the ${inWords(key)} does not belong to its public key.`);
+      isProven &&= pairing === 'proven';
+    }
+    if (!isProven && withoutHints && keys.length > 1)
+      throw token.fail(
+        'key-ambiguous',
+        `${keys.length} objects have the name ${inWords(key)}, and not all of them can prove their public key.`,
+      );
+    return isProven;
   }
 
   async challenge(request: ChallengeRequest): Promise<Uint8Array | null> {

@@ -179,6 +179,7 @@ const CALLS_ON_OBJECTS_AND_SESSIONS: readonly (keyof Cryptoki)[] = [
   'C_GetAttributeValue',
   'C_SetAttributeValue',
   'C_CreateObject',
+  'C_CopyObject',
   'C_GenerateKey',
   'C_GenerateKeyPair',
   'C_UnwrapKey',

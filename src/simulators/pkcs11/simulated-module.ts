@@ -312,6 +312,10 @@ class Module implements SimulatedModule {
   }
 
   /** None of the simulated devices has this function. */
+  C_CopyObject(): Handle {
+    return this.#quick('C_CopyObject', () => refuse(CKR.FUNCTION_NOT_SUPPORTED));
+  }
+
   C_DeriveKey(): Handle {
     return this.#quick('C_DeriveKey', () => refuse(CKR.FUNCTION_NOT_SUPPORTED));
   }

@@ -28,6 +28,7 @@ import { isPair } from '../operations/pair-proof.ts';
 import { unwrap } from '../operations/unwrap.ts';
 import { lacksCurve, missingCurve, missingEc, ownEd25519 } from '../probes/curve-probe.ts';
 import { fipsFindings, lengthFindings } from '../probes/key-limits.ts';
+import { proofFindings } from '../probes/proof-probe.ts';
 import { lacksHmacType, typeFindings } from '../probes/type-probe.ts';
 import { curveRefusal, hybridRefusal } from '../probes/unwrap-probe.ts';
 import type { Token } from '../token.ts';
@@ -187,6 +188,12 @@ export const unwrapKey = pkcs11Creation({
               ...(await keptFindings(token, { like, ...more })),
               ...(like.record ? await typeFindings(token, like.record, more['allow-lost']) : []),
               ...(like.record ? await ecdhFindings(token, like.record) : []),
+              ...(like.record
+                ? await proofFindings(token, like.record, {
+                    ...like.record.attributes,
+                    ...keyAttributes(more.attributes),
+                  })
+                : []),
             ],
       );
       const uses = calls.map(({ like }) =>

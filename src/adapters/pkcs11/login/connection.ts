@@ -49,6 +49,7 @@ const WITHOUT_SESSION: ReadonlySet<string> = new Set([
 /** If the session ends during such a call, the device may have changed. */
 const CHANGES: ReadonlySet<string> = new Set([
   'C_CreateObject',
+  'C_CopyObject',
   'C_DestroyObject',
   'C_SetAttributeValue',
   'C_GenerateKey',

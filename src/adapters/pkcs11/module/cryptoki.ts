@@ -108,6 +108,7 @@ export interface Cryptoki {
   C_Login(session: Handle, userType: number, pin: string): Promise<void>;
   C_Logout(session: Handle): Promise<void>;
   C_CreateObject(session: Handle, template: readonly Attribute[]): Promise<Handle>;
+  C_CopyObject(session: Handle, object: Handle, template: readonly Attribute[]): Promise<Handle>;
   C_DestroyObject(session: Handle, object: Handle): Promise<void>;
   /** Missing and sensitive attributes have the value null. They do not cause an error. */
   C_GetAttributeValue(session: Handle, object: Handle, types: readonly number[]): Promise<AttributeReading[]>;

@@ -34,6 +34,7 @@ export function withSafeSearches(module: Cryptoki): Cryptoki {
         return handles.filter((handle) => !sessionObjects.has(handle));
       }),
     C_CreateObject: (session, template) => create(template, () => module.C_CreateObject(session, template)),
+    C_CopyObject: (session, object, template) => create(template, () => module.C_CopyObject(session, object, template)),
     C_GenerateKey: (session, mechanism, template) =>
       create(template, () => module.C_GenerateKey(session, mechanism, template)),
     C_UnwrapKey: (session, mechanism, key, wrapped, template) =>

@@ -156,6 +156,7 @@ const CALLS: Descriptions = {
     }),
     newObject,
   ],
+  C_CopyObject: [(session, object, attributes) => ({ session, object, template: template(attributes) }), newObject],
   C_DeriveKey: [
     (session, mechanism, key, attributes) => ({ ...useOfKey(session, mechanism, key), template: template(attributes) }),
     newObject,

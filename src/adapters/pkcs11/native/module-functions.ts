@@ -26,6 +26,7 @@ const FUNCTIONS = {
   C_Login: [18, 4],
   C_Logout: [19, 1],
   C_CreateObject: [20, 4],
+  C_CopyObject: [21, 5],
   C_DestroyObject: [22, 2],
   C_GetAttributeValue: [24, 4],
   C_SetAttributeValue: [25, 4],

@@ -328,6 +328,14 @@ export class NativeCryptoki implements Cryptoki {
     });
   }
 
+  C_CopyObject(session: Handle, object: Handle, template: readonly Attribute[]): Promise<Handle> {
+    return this.#functions.withMemory(async (memory) => {
+      const [copy, attributes] = [memory.ulongs(0), memory.template(template)];
+      await this.#functions.call('C_CopyObject', session, object, attributes, template.length, copy.address);
+      return handleIn(copy) === object ? object : this.#created(copy, template);
+    });
+  }
+
   C_DeriveKey(session: Handle, mechanism: Mechanism, base: Handle, template: readonly Attribute[]): Promise<Handle> {
     return this.#functions.withMemory(async (memory) => {
       const key = memory.ulongs(0);

@@ -100,7 +100,9 @@ class DuplicateSearch {
         // A copy with another name may belong to somebody else. Without outputs, later steps do not change it.
         const isNamesake = copy.name === nameOf(arriving);
         const outputs = { key: this.#token.ref(copyName, locator.fingerprint) };
-        return [{ level: 'duplicate', reason, ...(isNamesake ? { outputs } : {}) }];
+        const isByHint = locator.class === 'private' && locator.type !== 'rsa';
+        const privateCopy = isByHint ? { privateCopy: outputs.key.locator } : {};
+        return [{ level: 'duplicate', reason, ...(isNamesake ? { outputs } : {}), ...privateCopy }];
       }
       return [...this.#collision(locator, arriving), ...this.#sharedName(arriving)];
     });

@@ -12,8 +12,8 @@ import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { allCertificates, certificatesWithPublicKey } from './certificates.ts';
 import type { KeyFacts } from './key-facts.ts';
-import { nameOf, parseName } from './object-index.ts';
-import { findSpki, privateKeyOf, signersKey } from './public-half.ts';
+import { parseName } from './object-index.ts';
+import { likelySpki, privateKeyOf } from './public-half.ts';
 import { entriesWithId } from './shared-ids.ts';
 
 interface Owner extends PossibleOwner {
@@ -28,26 +28,8 @@ async function factsAt(token: Token, handle: Handle, keyClass: 'public' | 'priva
   return token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, keyClass));
 }
 
-async function shownBy(token: Token, key: KeyFacts | undefined): Promise<Uint8Array | null> {
-  const shown = key && (await findSpki(token, key));
-  return shown !== undefined && 'spki' in shown ? shown.spki : null;
-}
-
-/**
- * Most devices show the point of an EC key only in its public object. If pairs share an id, only the label finds that
- * object, or else a signature shows the point. The label comes first, because a retired key can no longer sign.
- */
-async function publicKeyOf(token: Token, key: KeyFacts): Promise<Uint8Array | null> {
-  const { curve, numbers, provenKey, id } = key;
-  if (curve === undefined || numbers?.point?.length || provenKey !== undefined) return await shownBy(token, key);
-
-  const isAmongOthers = (await entriesWithId(token, id)).some(([, handle]) => handle !== key.handle);
-  if (!isAmongOthers && token.index.publicKeys(id).length <= 1) return await shownBy(token, key);
-
-  const [half, ...further] = token.index.handles(nameOf({ ...key, class: 'public' }));
-  if (half !== undefined && further.length === 0 && token.index.handles(nameOf(key)).length === 1)
-    return await shownBy(token, await factsAt(token, half, 'public'));
-  return isAmongOthers ? await signersKey(token, key, curve) : await shownBy(token, key);
+async function publicKeyOf(token: Token, key: KeyFacts | undefined): Promise<Uint8Array | null> {
+  return key === undefined ? null : await likelySpki(token, key);
 }
 
 async function ownerFrom(token: Token, key: KeyFacts): Promise<Owner> {
@@ -69,7 +51,7 @@ export async function ownersUnder(
       handle,
       id,
       label: parseName(name).label,
-      spki: facts === undefined ? null : await publicKeyOf(token, facts),
+      spki: await publicKeyOf(token, facts),
     };
   });
   const keys = [...read];
@@ -97,7 +79,7 @@ export async function ownersUnder(
 /** A destroyed key leaves its public key and its certificate, which must not pass to another key with its id. */
 async function publicKeysUnder(token: Token, id: string): Promise<ReadonlySet<string>> {
   const all = await inParallel(token.index.publicKeys(id), token.parallel, async (handle) =>
-    shownBy(token, await factsAt(token, handle, 'public')),
+    publicKeyOf(token, await factsAt(token, handle, 'public')),
   );
   return new Set(all.flatMap((spki) => (spki === null ? [] : publicKeyName(spki))));
 }

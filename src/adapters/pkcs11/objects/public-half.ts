@@ -1,9 +1,9 @@
 /**
- * Finds the public key of an asymmetric object, as SubjectPublicKeyInfo. Some devices show only a part of it for a
- * private key. The rest then comes from the public object of the pair. For RSA, that object has the same modulus, which
- * proves that it belongs to the key. Most devices do not show the point of an EC private key. Then id and curve of the
- * public object have to match. If private keys share the id, the label has to match too. If no object matches, or
- * several different ones, the key signs twice, and its signatures show the public key.
+ * `findSpki` is the one function that decides which public key, and so which public object, belongs to a private key.
+ * An RSA key shows its modulus. Most devices do not show the point of an EC private key. The point then comes from the
+ * public object or certificate with its id, and with its label too if pairs share the id. Such a point is only a hint,
+ * because a program can replace the private key and leave that object. operations/pair-proof.ts tests a hint. If the
+ * id fits no object, or several, the key signs twice, and its signatures show the public key.
  */
 
 import { createPublicKey } from 'node:crypto';
@@ -26,7 +26,17 @@ import { findByNumber, type KeyNumber } from './number-search.ts';
 import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
 import { sharesItsId } from './shared-ids.ts';
 
-type SpkiResult = { readonly spki: Uint8Array } | { readonly lacking: string };
+type SpkiResult =
+  /** `isHint`: another object shows this public key, and only the id links it to the private key. */
+  | { readonly spki: Uint8Array; readonly isHint?: true }
+  /** `guess`: the id fits several objects, and this one has the label too. No key is compared by a guess. */
+  | { readonly lacking: string; readonly guess?: Uint8Array | undefined };
+
+/** Returns the public key by which other objects are assigned to a key, or null. Throws CryptokiError. */
+export async function likelySpki(token: Token, key: KeyFacts): Promise<Uint8Array | null> {
+  const result = await findSpki(token, key);
+  return 'spki' in result ? result.spki : (result.guess ?? null);
+}
 
 /** Throws `capability-missing` if the device does not show the public key. */
 export async function spkiOf(token: Token, object: KeyFacts): Promise<Uint8Array> {
@@ -96,18 +106,27 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   const points = id === '' || isCrowded ? [] : await pointsWithId(token, id, curve);
   const [only] = points;
   const isOwn = points.length === 1 && (only?.labels.includes(object.label) || !(await sharesItsId(token, object)));
-  if (only !== undefined && isOwn) return { spki: spkiFromPoint(curve, only.point) };
+  const hint = (point: Uint8Array): SpkiResult => ({ spki: spkiFromPoint(curve, point), isHint: true });
+  if (only !== undefined && isOwn) return hint(only.point);
   const spki = await signersKey(token, object, curve);
   if (spki !== null) return { spki };
-  if (only !== undefined && points.length === 1 && canTestPoint(token, object))
-    return { spki: spkiFromPoint(curve, only.point) };
+  if (only !== undefined && points.length === 1 && canTestPoint(token, object)) return hint(only.point);
   const rest = 'the key shows no point, and it cannot sign to prove its public key';
   if (id === '') return { lacking: `the key has no id by which its public key could be found, ${rest}` };
-  if (isCrowded) return { lacking: `different public keys on ${curve} have its id ${id}, ${rest}` };
+  const guess = await spkiOfNamesake(token, object, curve);
+  if (isCrowded) return { lacking: `different public keys on ${curve} have its id ${id}, ${rest}`, guess };
   if (only === undefined) return { lacking: `the device has no public key on ${curve} with its id ${id}, ${rest}` };
   if (points.length === 1)
     return { lacking: `another private key has its id ${id}, ${rest}; give its public key its label` };
-  return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}` };
+  return { lacking: `${points.length} different public keys on ${curve} have its id ${id}, ${rest}`, guess };
+}
+
+/** Returns undefined unless exactly one private key and one public object have the id and label of this key. */
+async function spkiOfNamesake(token: Token, key: KeyFacts, curve: NamedCurve): Promise<Uint8Array | undefined> {
+  const [handle, ...further] = token.index.handles(nameOf({ ...key, class: 'public' }));
+  if (handle === undefined || further.length > 0 || token.index.handles(nameOf(key)).length !== 1) return undefined;
+  const half = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'public'));
+  return half?.curve === curve && half.numbers?.point?.length ? spkiFromPoint(curve, half.numbers.point) : undefined;
 }
 
 /** EdDSA and ECDH cannot show a point, but they refute a wrong one when the gate uses the key (pair-proof.ts). */

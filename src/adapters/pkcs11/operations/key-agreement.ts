@@ -58,9 +58,5 @@ export async function ecdhFindings(
   { type, attributes }: Pick<KeyRecord, 'type' | 'attributes'>,
 ): Promise<readonly Finding[]> {
   if (type !== 'ec' || attributes.derive !== true || !(await refusesPlainEcdh(token))) return [];
-  const limit = `cannot use ECDH without a KDF on ${token.name}, unless you ${token.profile.ecdhAdvice}`;
-  if (attributes.sign === true) return [note(limit)];
-  return [
-    note(`${limit}; until then, keyferry compares only its public key, so test the new key with its application`),
-  ];
+  return [note(`cannot use ECDH without a KDF on ${token.name}, unless you ${token.profile.ecdhAdvice}`)];
 }

@@ -24,11 +24,12 @@ import { type Attribute, CryptokiError, type Handle, type Mechanism } from '../m
 import { answerOrRefusal, discard } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { nameOf } from '../objects/object-index.ts';
-import { findSpki, hasManyPoints } from '../objects/public-half.ts';
+import { findSpki, hasManyPoints, signersKey } from '../objects/public-half.ts';
 import { hasFipsLimitsForPairs } from '../probes/key-limits.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
 import { derive, refusesPlainEcdh, SESSION_KEY, SESSION_KEY_BYTES } from './key-agreement.ts';
+import { withSessionCopy } from './session-copy.ts';
 import { canSign, signRandomData } from './signature.ts';
 import { needsLength } from './unwrap.ts';
 
@@ -58,19 +59,68 @@ export async function isPair(token: Token, key: KeyFacts, spki?: Uint8Array): Pr
   return null;
 }
 
-/**
- * True if a use shows that the key does not belong to its public key. EC keys with one name and one public object look
- * like copies of each other, so each of them is used. Throws CryptokiError.
- */
-export async function hasForeignPublicKey(token: Token, key: KeyFacts): Promise<boolean> {
-  if ((await isPair(token, key)) === false) return true;
-  if (key.class !== 'private' || key.curve === undefined || key.id === '') return false;
-  if (await hasManyPoints(token, key.id, key.curve)) return false;
-  for (const handle of token.index.handles(nameOf(key)).filter((each) => each !== key.handle)) {
-    const twin = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'private'));
-    if (twin !== undefined && (await isPair(token, twin)) === false) return true;
+/** proven: the key shows its public key itself, or has proven it. foreign: the public key belongs to another key. */
+type Pairing = 'proven' | 'unproven' | 'foreign';
+
+interface PairingRequest {
+  /** Without a use, only the key's own numbers and an earlier proof count. */
+  readonly byUse: boolean;
+  /** If true, a key that has no use for a proof may give one through a session copy. */
+  readonly mayCopy: boolean;
+}
+
+/** Says whether the public key that `findSpki` returns for a private key is really its own. Throws CryptokiError. */
+export async function pairingOf(token: Token, key: KeyFacts, { byUse, mayCopy }: PairingRequest): Promise<Pairing> {
+  const half = await findSpki(token, key);
+  const spki = 'spki' in half ? half.spki : undefined;
+  const isShown = 'spki' in half && half.isHint === undefined;
+  const isAsked = byUse && key.provenKey === undefined;
+  const result = isAsked ? await provesPublicKey(token, key, spki, mayCopy && !isShown) : null;
+  if (result === false) return 'foreign';
+  return result === true || isShown ? 'proven' : 'unproven';
+}
+
+/** Like `isPair`, but with `mayCopy`, a session copy answers for a key that has no use for a proof. */
+export async function provesPublicKey(
+  token: Token,
+  key: KeyFacts,
+  spki: Uint8Array | undefined,
+  mayCopy: boolean,
+): Promise<boolean | null> {
+  const result = spki === undefined ? null : await isPair(token, key, spki);
+  return result === null && mayCopy ? await isPairByCopy(token, key, spki) : result;
+}
+
+/** Without `spki`, the signatures of the copy show the public key. */
+async function isPairByCopy(token: Token, key: KeyFacts, spki: Uint8Array | undefined): Promise<boolean | null> {
+  const { curve } = key;
+  if (curve === undefined) return null;
+  for (const use of key.type === 'ec' && spki !== undefined ? (['sign', 'derive'] as const) : (['sign'] as const)) {
+    const proof = await withSessionCopy(token, key, use, async (copy) => {
+      const provenKey = spki ?? (await signersKey(token, copy, curve));
+      const isOwn = provenKey && (spki === undefined || (await isPair(token, copy, provenKey)));
+      if (provenKey !== null && isOwn === true) token.cache.rememberProof(key, provenKey);
+      return isOwn;
+    });
+    if (proof !== null) return proof;
   }
-  return false;
+  return null;
+}
+
+/**
+ * Returns the other private keys with the name of an EC key. With one public object, they all look like copies of each
+ * other, so each of them needs a proof. Throws CryptokiError.
+ */
+export async function twinsOf(token: Token, key: KeyFacts): Promise<readonly KeyFacts[]> {
+  const handles = token.index.handles(nameOf(key)).filter((each) => each !== key.handle);
+  if (handles.length === 0 || key.curve === undefined || key.id === '') return [];
+  if (await hasManyPoints(token, key.id, key.curve)) return [];
+  const twins: KeyFacts[] = [];
+  for (const handle of handles) {
+    const twin = token.cache.recentFacts(handle) ?? (await token.factsIfThere(handle, 'private'));
+    if (twin !== undefined) twins.push(twin);
+  }
+  return twins;
 }
 
 /** False if the restrictions of the key or the mechanisms of the device explain why the key has not signed. */

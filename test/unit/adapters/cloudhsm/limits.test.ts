@@ -217,7 +217,7 @@ describe('key pairs in FIPS mode', () => {
     await expect(prove()).rejects.toMatchObject({ code: 'device-busy' });
   });
 
-  test('a key that only derives is compared by its public key in both modes, if the client refuses ECDH without a KDF', async () => {
+  test('a key that only derives gives no proof in either mode, if the client refuses ECDH without a KDF', async () => {
     const stub: StubOptions['stub'] = (real) => ({
       C_GetMechanismList: (slot) => [...real.C_GetMechanismList(slot), CKM.ECDH1_DERIVE],
       C_DeriveKey: () => refuse(CKR.FUNCTION_FAILED),
@@ -226,7 +226,11 @@ describe('key pairs in FIPS mode', () => {
     expect(await prove()).toMatchObject({ method: 'public-key' });
     expect(await (await pairFor('derive', { stub }))()).toMatchObject({ method: 'public-key' });
     const key = { class: 'private', type: 'ec', bits: 256, attributes: { derive: true } } as const;
-    expect(await arrival((await openCluster({ stub })).device, key)).toEqual(only('note', '--enable-ecdh-without-kdf'));
+    const advice = only('note', '--enable-ecdh-without-kdf');
+    expect(await arrival((await openCluster({ stub })).device, key)).toEqual([
+      ...advice,
+      { ...advice[0], cause: 'no-pair-proof' },
+    ]);
   });
 
   test.each([

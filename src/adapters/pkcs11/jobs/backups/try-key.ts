@@ -20,7 +20,7 @@ import { CKA } from '../../module/constants.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { differencesAfterSetting, templateOf } from '../../objects/template.ts';
 import { fingerprintKey } from '../../operations/fingerprints.ts';
-import { isPair } from '../../operations/pair-proof.ts';
+import { provesPublicKey } from '../../operations/pair-proof.ts';
 import { unwrap } from '../../operations/unwrap.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 import { useOnce } from '../data/rewrap-key.ts';
@@ -50,7 +50,7 @@ async function compare(
     return match ? match.method : match;
   }
   if (proof?.kind === 'public-key') {
-    const isSame = await isPair(token, arrived, spkiFromPem(proof.pem));
+    const isSame = await provesPublicKey(token, arrived, spkiFromPem(proof.pem), true);
     if (isSame !== null) return isSame && 'use of the private key';
   }
   const expected = like.locator.fingerprint;

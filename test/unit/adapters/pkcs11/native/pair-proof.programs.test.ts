@@ -5,13 +5,13 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NEUTRAL_PROFILE } from '../../../../../src/adapters/pkcs11/adapter.ts';
 import { boolAttribute, ulongAttribute } from '../../../../../src/adapters/pkcs11/module/attribute-codec.ts';
-import { CKA, CKM, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
+import { CKA, CKM, CKO, CKU } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute, Cryptoki, Handle } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { openPkcs11Device } from '../../../../../src/adapters/pkcs11/open-device.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 import { parametersOf } from '../../../../../src/keys/curve.ts';
-import type { Curve } from '../../../../../src/keys/key-record.ts';
+import type { NamedCurve } from '../../../../../src/keys/key-record.ts';
 import { Secret } from '../../../../../src/keys/secret.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../../../support/modules/softhsm.ts';
 import { listKeys, refOf, SALT } from '../../../../support/pkcs11/pkcs11-devices.ts';
@@ -55,7 +55,7 @@ afterAll(() => device.close());
 const USES = [CKA.SIGN, CKA.DECRYPT, CKA.UNWRAP, CKA.DERIVE];
 
 /** `use` is the only thing that the private key may do. */
-async function makePair(id: number, kind: Curve | 'rsa', use: number) {
+async function makePair(id: number, kind: NamedCurve | 'rsa', use: number, more: readonly Attribute[] = []) {
   const common = [boolAttribute(CKA.TOKEN, true), { type: CKA.ID, value: Uint8Array.of(id) }];
   const domain: readonly Attribute[] =
     kind === 'rsa'
@@ -63,17 +63,30 @@ async function makePair(id: number, kind: Curve | 'rsa', use: number) {
       : [{ type: CKA.EC_PARAMS, value: parametersOf(kind) }];
   return await module.C_GenerateKeyPair(
     session,
-    { type: kind === 'rsa' ? CKM.RSA_PKCS_KEY_PAIR_GEN : CKM.EC_KEY_PAIR_GEN },
+    {
+      type:
+        kind === 'rsa'
+          ? CKM.RSA_PKCS_KEY_PAIR_GEN
+          : kind === 'Ed25519'
+            ? CKM.EC_EDWARDS_KEY_PAIR_GEN
+            : CKM.EC_KEY_PAIR_GEN,
+    },
     [...common, ...domain],
-    [...common, boolAttribute(CKA.PRIVATE, true), ...USES.map((each) => boolAttribute(each, each === use))],
+    [...common, boolAttribute(CKA.PRIVATE, true), ...USES.map((each) => boolAttribute(each, each === use)), ...more],
   );
 }
 
-async function prove(id: string) {
+async function prove(id: string, withoutHints = false) {
   const [record] = (await listKeys(device, { classes: ['private'] })).filter((each) => each.id === id);
   if (record === undefined) throw new Error(`there is no private key ${id}`);
   calls.length = 0;
-  return await device.fingerprint({ key: refOf(record), salt: SALT, methods: ['public-key'], byUse: true });
+  return await device.fingerprint({
+    key: refOf(record),
+    salt: SALT,
+    methods: ['public-key'],
+    byUse: true,
+    withoutHints,
+  });
 }
 
 describe('a private key', () => {
@@ -95,5 +108,49 @@ describe('a private key', () => {
     await module.C_DestroyObject(session, one.publicKey);
     await module.C_SetAttributeValue(session, other.publicKey, [{ type: CKA.ID, value: Uint8Array.of(0x81) }]);
     await expect(prove('81')).rejects.toMatchObject({ code: 'verification-failed' });
+  });
+});
+
+describe('a private key without a use', () => {
+  const NO_USE = -1;
+  const privateKeys = () => module.findObjects(session, [ulongAttribute(CKA.CLASS, CKO.PRIVATE_KEY)]);
+
+  test('proves its public key through a session copy, which does not stay', async () => {
+    const { privateKey } = await makePair(0x91, 'P-256', NO_USE);
+    const before = await privateKeys();
+    expect(await prove('91', true)).toMatchObject({ method: 'public-key' });
+    expect(calls.filter((call) => !call.startsWith('C_Get'))).toEqual(['C_CopyObject', 'sign', 'C_DestroyObject']);
+    expect(await privateKeys()).toEqual(before);
+    expect(await module.C_GetAttributeValue(session, privateKey, [CKA.SIGN])).toMatchObject([{ value: { 0: 0 } }]);
+  });
+
+  test('is not copied unless the caller refuses hints', async () => {
+    await makePair(0x92, 'P-256', NO_USE);
+    expect(await prove('92')).toMatchObject({ method: 'public-key' });
+    expect(calls).not.toContain('C_CopyObject');
+  });
+
+  test.each([
+    ['P-521', 0x93],
+    ['Ed25519', 0x97],
+  ] as const)('on %s is refused if its public key belongs to another pair', async (curve, id) => {
+    const [one, other] = [await makePair(id, curve, NO_USE), await makePair(id + 1, curve, NO_USE)];
+    expect(await prove((id + 1).toString(16), true)).toMatchObject({ method: 'public-key' });
+    await module.C_DestroyObject(session, one.publicKey);
+    await module.C_SetAttributeValue(session, other.publicKey, [{ type: CKA.ID, value: Uint8Array.of(id) }]);
+    await expect(prove(id.toString(16), true)).rejects.toMatchObject({ code: 'verification-failed' });
+  });
+
+  test('shows its public key through a session copy if no object has it', async () => {
+    const { publicKey } = await makePair(0x95, 'P-384', NO_USE);
+    const expected = await prove('95');
+    await module.C_DestroyObject(session, publicKey);
+    expect(await prove('95', true)).toEqual(expected);
+  });
+
+  test('has no fingerprint without hints if it may not be copied', async () => {
+    await makePair(0x96, 'P-256', NO_USE, [boolAttribute(CKA.COPYABLE, false)]);
+    expect(await prove('96', true)).toBeNull();
+    expect(calls).not.toContain('C_CopyObject');
   });
 });
