@@ -2,7 +2,7 @@
 import { type KeyRecord, type Locator, labelHex } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/findings.ts';
-import { hasForeignFingerprint, materialOf, readIfThere, refOn } from '../proof/material.ts';
+import { materialOf, readIfThere, refOn } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { findSubstitute, isPretence, pretenceOf, type SubstituteSearch } from './find-substitute.ts';
@@ -113,15 +113,8 @@ async function substituteOf(
   if (record.class === 'public') return noSubstitute('same', 'it is public');
   if (!context.mayUseKeys) return recordedSubstitute(search);
   const substitute = await findSubstitute(search);
-  const restsOnFingerprint = substitute.kind === 'copy' || substitute.kind === 'receipt';
-  if (restsOnFingerprint && (await hasForeignFingerprint(search.old.bound, record, search.old.salt)))
-    return noSubstitute('other-key', FOREIGN_POINT);
   return substitute.kind === 'copy' && isImportedCopy(substitute) ? { ...substitute, isService: true } : substitute;
 }
-
-const FOREIGN_POINT =
-  'the public key or certificate with its id belongs to another private key, so it has no proven copy; ' +
-  'give that object another id with the tool of the device, and migrate again';
 
 /** The copy or successor does not exist yet. A copy will have the uses of its source, except for `taken`. */
 function expectedSubstitute(

@@ -7,13 +7,24 @@
 import { carriesKeys } from '../device/abilities.ts';
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { type ExaminedCopy, whyStale } from '../device/receipts.ts';
+import { sameFingerprint } from '../keys/fingerprint.ts';
 import { neededUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
 import { UNSPENT_USES } from '../keys/restrictions.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import { FINDINGS, type Finding } from '../ledger/findings.ts';
 import type { KeyComparison } from '../proof/evidence.ts';
-import { hasCode, hasMaterial, materialOf, onCode, readIfThere, refOn } from '../proof/material.ts';
+import {
+  hasCode,
+  hasMaterial,
+  type Material,
+  materialOf,
+  onCode,
+  provesMaterial,
+  readIfThere,
+  refOn,
+} from '../proof/material.ts';
+import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../proof/own-public-key.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { lostUsers, usersOf } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
@@ -214,7 +225,7 @@ async function judgeCandidate(
   const users = await usersWithout(search, holder, key);
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
   const { weakness, waived } = compareUses(old, copy, users, allowed);
-  const same = await sameness(old, { name, key, match, known: isKnown ? known : undefined });
+  const same = await sameness(old, { holder, copy, key, match, known: isKnown ? known : undefined });
   const weak = weakness && { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
   // If nothing proves that this key is the copy, consent to its lost uses would not help, so they are not reported.
   if (same.kind === 'none')
@@ -243,8 +254,8 @@ const lacksUser = (users: readonly string[], allowed: readonly string[]): boolea
   users.some((name) => !allowed.includes(name));
 
 interface Candidate {
-  /** The name of its device. */
-  readonly name: string;
+  readonly holder: BoundDevice;
+  readonly copy: KeyRecord;
   readonly key: KeyRef;
   readonly match: KeyComparison | null;
   /** Set if a run has recorded this key as the copy. */
@@ -254,9 +265,14 @@ interface Candidate {
 type Sameness = Pick<FoundCopy, 'kind' | 'finding' | 'reason' | 'basis' | 'copy' | 'salt'> | NoSubstitute;
 
 /** Says what proves that the candidate has the material of the old key. */
-async function sameness(old: OldKey, { name, key, match, known }: Candidate): Promise<Sameness> {
-  if (match !== null) {
-    const basis = basisOf(old, match);
+async function sameness(old: OldKey, { holder, copy, key, match, known }: Candidate): Promise<Sameness> {
+  const { name } = holder.settings;
+  const compared = match?.material ?? materialOf(old.record.locator, old.salt);
+  const ownership = await ownershipOf(old, compared, (recorded) => provesMaterial(holder, key.locator, recorded));
+  if (ownership === 'foreign') return noSubstitute('other-key', FOREIGN_PUBLIC_KEY);
+  const isOwn = ownership !== 'unproven';
+  if (match !== null && isOwn) {
+    const basis = ownership === 'recorded' ? 'recorded-comparison' : basisOf(old, match);
     return {
       kind: 'copy',
       finding: 'same',
@@ -272,7 +288,7 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
   const run = `run ${known?.by.run}${known?.at === undefined ? '' : ` on ${new Date(known.at).toISOString().slice(0, 10)}`}`;
   // A key service cannot compare some keys after their import. But their material cannot change either, so the
   // comparison of the run is still valid.
-  if (wasSource !== undefined && known?.kind === 'service-copy' && known.isCompared)
+  if (isOwn && wasSource !== undefined && known?.kind === 'service-copy' && known.isCompared)
     return {
       kind: 'copy',
       finding: 'same',
@@ -287,9 +303,14 @@ async function sameness(old: OldKey, { name, key, match, known }: Candidate): Pr
       reason: `it cannot be compared, and ${run} accepted that`,
       basis: 'weak-verification',
     };
+  const unproven = `it cannot be compared with the key with its name on ${name}`;
+  if (!isOwn) return noSubstitute('not-comparable', `${unproven}: ${whyOldKeyIsUnproven(old)}`);
+  if (needsPairProof(holder, copy)) return noSubstitute('not-comparable', `${unproven}: ${whyUnproven(copy, name)}`);
   const limit = old.record.restrictions?.['usage-limit'] === undefined ? '' : `; ${UNSPENT_USES}`;
   return noSubstitute('not-comparable', `nothing can compare it with the key with its name on ${name}${limit}`);
 }
+
+const whyOldKeyIsUnproven = ({ record, bound }: OldKey): string => whyUnproven(record, bound.settings.name);
 
 function basisOf(old: OldKey, { method, material }: KeyComparison): Basis {
   if (method === 'kcv') return 'check-value';
@@ -358,6 +379,17 @@ async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<
     return noSubstitute(
       'not-comparable',
       `nothing shows that the receipt in ${settings.name} is for the material that it has now`,
+    );
+  const packed = fingerprint === null ? undefined : { fingerprint, salt: description.salt ?? '' };
+  // All runs that use the folder have its salt, but a step of the retirement may have had another one.
+  const isPacked = async (recorded: Material): Promise<boolean> =>
+    recorded.salt === packed?.salt && sameFingerprint(recorded.fingerprint, packed.fingerprint);
+  const ownership = await ownershipOf(old, packed, isPacked);
+  if (ownership === 'foreign') return noSubstitute('other-key', FOREIGN_PUBLIC_KEY);
+  if (ownership === 'unproven')
+    return noSubstitute(
+      'not-comparable',
+      `it cannot be compared with the receipt in ${settings.name}: ${whyOldKeyIsUnproven(old)}`,
     );
   if (examined?.isSimulated && old.bound.description.trust !== 'simulated')
     return noSubstitute(

@@ -21,6 +21,7 @@ import {
 import { hasFixedUses } from '../keys/working-key.ts';
 import type { KeyCause } from '../plan-model/causes.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
+import type { PairProof } from '../proof/own-public-key.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
 import type { Finding } from './findings.ts';
 import { outOfService } from './out-of-service.ts';
@@ -277,6 +278,8 @@ export class KeyEntry {
   declare workedAt: number | undefined;
   /** The later runs of step 2 that have found the key switched off, oldest first. */
   declare foundOff: readonly SwitchOff[] | undefined;
+  /** See pair-proofs.ts. `proof` is undefined if the last proof has ended. */
+  declare lastPairProof: (Dated & { readonly proof: PairProof | undefined }) | undefined;
   /** The uses that the key had before its retirement began. */
   uses: readonly Usage[] = NONE;
   /** The uses that the key had when somebody last saw it. */
@@ -335,6 +338,10 @@ export class KeyEntry {
   get label(): string {
     const text = labelText(this.locator.label);
     return shownLabel({ label: text ?? this.locator.label, labelIsHex: text === undefined });
+  }
+
+  get pairProof(): PairProof | undefined {
+    return this.lastPairProof?.proof;
   }
 
   get isSwitchedOff(): boolean {

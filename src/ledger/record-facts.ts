@@ -6,6 +6,7 @@ import { lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
+import { addRecordedProof } from './pair-proofs.ts';
 import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
 
 /**
@@ -23,7 +24,10 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
     for await (const line of lines()) {
       if (!('key' in line)) continue;
       ledger.findOrNamesake(line.key)?.lose(others, at);
-      if (line.key.uses.length > 0) ledger.find(line.key)?.noteWorking(at);
+      const entry = ledger.find(line.key);
+      if (entry === undefined) continue;
+      if (line.key.uses.length > 0) entry.noteWorking(at);
+      addRecordedProof(entry, line, fact);
     }
     ledger.knownAt = Math.max(ledger.knownAt, at);
     return;

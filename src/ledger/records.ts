@@ -1,9 +1,11 @@
 /**
  * Stores what keyferry has seen on a whole device, in the folder `ledger/` of the state directory. For each device,
  * only the newest inventory of a run and the newest result of a check are kept. All refusals and cut-overs are kept. A
- * refusal lists the keys whose copies a blocked run has found lost. A cut-over lists the keys whose applications have
- * changed to the successors. The first line of a file is its head, and each further line is one object, both as JSON.
+ * refusal lists the keys whose copies a blocked run has found lost, or has the proofs of pair-proofs.ts. A cut-over
+ * lists the keys whose applications have changed to the successors. The first line of a file is its head, and each
+ * further line is one object, both as JSON.
  */
+
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -14,6 +16,7 @@ import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { KeyCause } from '../plan-model/causes.ts';
 import { causeOfCheck } from '../plan-model/earlier-causes.ts';
+import type { PairProof } from '../proof/own-public-key.ts';
 import { createPrivateFolder, fileError, inBlocks, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './findings.ts';
@@ -103,6 +106,8 @@ export interface CheckResult {
 
 export type RecordLine = ListedObject & {
   readonly result?: CheckResult;
+  /** In a refusal: see pair-proofs.ts. Null ends an earlier proof. */
+  readonly pairProof?: PairProof | null | undefined;
   /** In a cut-over: the run that has generated the successor. Absent if the listed files show the cut-over. */
   readonly successorFrom?: string | undefined;
   /** In a cut-over: the latest version of the key. For releases before 0.3.1, that of `key` counts. */

@@ -21,6 +21,7 @@ import { listedHashIn } from '../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
 import { rewritesRequests } from '../plan-model/rewriting.ts';
 import { workOf } from '../plan-model/work.ts';
+import { provingUses } from '../proof/own-public-key.ts';
 import type { Consent } from './current-migration.ts';
 import {
   type Arrival,
@@ -37,6 +38,7 @@ import {
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
 import type { MovedManifest } from './moved-manifest.ts';
+import { addProofOfStep, endPairProof } from './pair-proofs.ts';
 import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
@@ -646,6 +648,19 @@ class RunFacts {
     if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
     if (this.#stated.has(index)) this.#addUnused(item);
     else this.#addSwitches(item);
+    this.#addPairProof(item);
+  }
+
+  #addPairProof({ entry, stored, record, ending, fact }: KeyItem): void {
+    const isFirstStep = this.#has('encryption-off');
+    if (record.class !== 'private' || !(isFirstStep || this.#has('decryption-off'))) return;
+    // A key that has passed the gate of the run has given its proof, even if the device then refuses to switch it off.
+    const hasPassed =
+      ending === 'done' || ending === 'found' || (ending === 'failed' && this.#compared.has(stored.item.index));
+    if (hasPassed && stored.item.gate === 'proven') addProofOfStep(entry, record, { by: fact.by, at: this.#plannedAt });
+    // After the rollback of step 2, a key that has signed its proof still cannot sign.
+    const isUsable = isFirstStep ? record.attributes.sign === true : !entry.everUses.includes('sign');
+    if (ending === 'rolled-back' && isUsable && provingUses(record).length > 0) endPairProof(entry, fact);
   }
 
   #addUnused({ entry, stored, ending, fact }: KeyItem): void {

@@ -1,13 +1,23 @@
 /**
  * The kinds of evidence that two keys are the same: fresh fingerprints, recorded fingerprints, challenges and KCVs.
  * The fingerprint of a private key is that of its public key. With `byUse`, the device also uses the private key once,
- * to prove that the two belong together. The table in prove.ts says which evidence counts for which purpose.
+ * to prove that the two belong together. With `withoutHints`, a private key that neither shows nor proves its public
+ * key has no fingerprint. The table in prove.ts says which evidence counts for which purpose.
  */
 import type { BoundDevice, ChallengeKind } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
 import type { KeyRef } from '../keys/key-record.ts';
 import type { KnownKey } from './known-key.ts';
-import { crossCompare, hasMaterial, type Material, needsChallenge, readIfThere, type Side } from './material.ts';
+import {
+  crossCompare,
+  hasMaterial,
+  type Material,
+  needsChallenge,
+  provesMaterial,
+  readIfThere,
+  type Side,
+} from './material.ts';
+import { showsOrProves } from './own-public-key.ts';
 
 export interface KeyComparison {
   readonly isSame: boolean;
@@ -36,7 +46,7 @@ async function byMaterials(
   materials: AsyncIterable<Material> | readonly Material[],
 ): PendingComparison {
   for await (const material of materials) {
-    const isSame = await hasMaterial(bound, key.locator, material);
+    const isSame = await provesMaterial(bound, key.locator, material);
     if (isSame !== null) return { isSame, method: material.fingerprint.method, material };
   }
   return null;
@@ -44,10 +54,11 @@ async function byMaterials(
 
 /**
  * Both keys compute a fingerprint with the first method that they share. `known` is a fingerprint that the source key
- * has already computed, so its method is tried first.
+ * has already computed, so its method is tried first. `isNewCopy`: the run has just created the copy from the source
+ * key, so the proof of a private copy holds for its source too.
  */
 export async function freshFingerprints(
-  facts: Pair & Copy & { readonly known: Fingerprint | null },
+  facts: Pair & Copy & { readonly known: Fingerprint | null; readonly isNewCopy?: boolean },
 ): PendingComparison {
   const { source, copy, salt, known } = facts;
   const all = [...(known === null ? [] : [known.method]), ...FINGERPRINT_METHODS];
@@ -59,8 +70,13 @@ export async function freshFingerprints(
     const request = { key: source.key, salt, methods: [method] };
     const own = known?.method === method ? known : await source.bound.device.fingerprint(request);
     if (own === null) continue;
-    const arrived = await copy.bound.device.fingerprint({ ...request, key: copy.key, byUse: true });
-    if (arrived !== null) return { isSame: sameFingerprint(own, arrived), method };
+    const arrived = await copy.bound.device.fingerprint({ ...request, key: copy.key, byUse: true, withoutHints: true });
+    if (arrived === null) continue;
+    if (!sameFingerprint(own, arrived)) return { isSame: false, method };
+    if (method !== 'public-key' || facts.isNewCopy) return { isSame: true, method };
+    const material = { fingerprint: own, salt: Buffer.from(salt).toString('hex') };
+    const isOwn = await showsOrProves(source.bound, source.key.locator, material);
+    if (isOwn !== null) return { isSame: isOwn, method };
   }
   return null;
 }
@@ -90,12 +106,14 @@ export const plannedFingerprint = async ({ planned, key, holder, salt }: Planned
 
 /**
  * The copy computes a fingerprint, which must equal the fingerprint that its run has recorded. Rejects if the copy is
- * missing or broken.
+ * missing or broken. A successor is no copy of anything, so it need not prove its public key.
  */
-export async function recordedFingerprint(facts: Copy & { readonly recorded: Fingerprint | null }): PendingComparison {
+export async function recordedFingerprint(
+  facts: Copy & { readonly recorded: Fingerprint | null; readonly isSuccessor?: boolean },
+): PendingComparison {
   const { copy, salt, recorded } = facts;
   if (recorded === null) return null;
-  const request = { key: copy.key, salt, methods: [recorded.method], byUse: true };
+  const request = { key: copy.key, salt, methods: [recorded.method], byUse: true, withoutHints: !facts.isSuccessor };
   return byFingerprints(recorded, await copy.bound.device.fingerprint(request));
 }
 
@@ -103,6 +121,17 @@ export async function recordedFingerprint(facts: Copy & { readonly recorded: Fin
 export async function arrivalFingerprint({ copy, salt }: Copy): PendingComparison {
   const { fingerprint } = copy.key.locator;
   return fingerprint && (await byMaterials(copy, [{ fingerprint, salt: Buffer.from(salt).toString('hex') }]));
+}
+
+/** Like `arrivalFingerprint`, but a private key that gives no proof is recognised by the public key with its id. */
+export async function arrivalHint({ copy, salt }: Copy): PendingComparison {
+  const { fingerprint } = copy.key.locator;
+  if (fingerprint?.method !== 'public-key') return null;
+  const isSame = await hasMaterial(copy.bound, copy.key.locator, {
+    fingerprint,
+    salt: Buffer.from(salt).toString('hex'),
+  });
+  return isSame === null ? null : { isSame, method: fingerprint.method };
 }
 
 /** Compares the copy with the fingerprints and samples that the ledger has recorded for the old key. */

@@ -1,6 +1,6 @@
 /** Asks devices whether their keys have certain material now. Nothing here trusts a name. */
 import { randomBytes } from 'node:crypto';
-import { type BoundDevice, type ChallengeKind, isKind } from '../device/adapter.ts';
+import type { BoundDevice, ChallengeKind, FingerprintRequest } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, fingerprintOf, sameFingerprint } from '../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, type KeyRef, type Locator } from '../keys/key-record.ts';
@@ -37,15 +37,39 @@ export function onCode<PendingComparison>(
 
 /**
  * False also if the key is missing, or if a private key does not belong to its public key. Returns null if there is no
- * `material`, if the key can neither compute its fingerprint nor answer its sample, or if its name is ambiguous.
+ * `material`, if the key can neither compute its fingerprint nor answer its sample, or if its name is ambiguous. A
+ * private key that gives no proof is recognised by the public key with its id.
  */
-export async function hasMaterial(holder: BoundDevice, locator: Locator, material?: Material): Promise<boolean | null> {
+export function hasMaterial(holder: BoundDevice, locator: Locator, material?: Material): Promise<boolean | null> {
+  return askAbout(holder, locator, material, { byUse: true });
+}
+
+/**
+ * Like `hasMaterial`, for a comparison on which a key may be lost. Also returns null if only another object says that a
+ * private key has this public key.
+ */
+export async function provesMaterial(
+  holder: BoundDevice,
+  locator: Locator,
+  material: Material,
+): Promise<boolean | null> {
+  const isSame = await askAbout(holder, locator, material, { byUse: true, withoutHints: true });
+  if (isSame !== null || material.fingerprint.method !== 'public-key') return isSame;
+  return (await askAbout(holder, locator, material, {})) === false ? false : null;
+}
+
+async function askAbout(
+  holder: BoundDevice,
+  locator: Locator,
+  material: Material | undefined,
+  how: Pick<FingerprintRequest, 'byUse' | 'withoutHints'>,
+): Promise<boolean | null> {
   if (material === undefined) return null;
   const { fingerprint, salt } = material;
   const key = refOn(holder, locator, material);
   try {
     const methods = [fingerprint.method];
-    const now = await holder.device.fingerprint({ key, salt: saltBytes(salt), methods, byUse: true });
+    const now = await holder.device.fingerprint({ key, salt: saltBytes(salt), methods, ...how });
     if (now !== null) return sameFingerprint(now, fingerprint);
     if (fingerprint.sample === undefined) return null;
     const sample = Buffer.from(fingerprint.sample, 'hex');
@@ -66,9 +90,7 @@ export async function oldKeyHas(holder: BoundDevice, locator: Locator, material?
   try {
     return await hasMaterial(holder, locator, material);
   } catch (error) {
-    const isRefused =
-      error instanceof KeyferryError && error.scope !== 'transient' && error.operation?.startsWith('C_Sign');
-    if (!isRefused || material?.fingerprint.method !== 'public-key') throw error;
+    if (!isRefusedSignature(error) || material?.fingerprint.method !== 'public-key') throw error;
     const request = {
       key: refOn(holder, locator, material),
       salt: saltBytes(material.salt),
@@ -79,15 +101,8 @@ export async function oldKeyHas(holder: BoundDevice, locator: Locator, material?
   }
 }
 
-/**
- * On PKCS#11, an EC private key gets its fingerprint from the public object with its id. Only a use of the old key
- * shows that they are a pair. A key that keyferry has switched off has given this proof before step 1.
- */
-export async function hasForeignFingerprint(holder: BoundDevice, key: KeyRecord, salt: string): Promise<boolean> {
-  if (key.class !== 'private' || key.type === 'rsa' || !isKind(holder.settings, 'pkcs11')) return false;
-  if (key.restrictions?.['usage-limit'] !== undefined) return false;
-  return (await oldKeyHas(holder, key.locator, materialOf(key.locator, salt))) === false;
-}
+export const isRefusedSignature = (error: unknown): boolean =>
+  error instanceof KeyferryError && error.scope !== 'transient' && error.operation?.startsWith('C_Sign') === true;
 
 /** Returns null if the device says that it has no such key. */
 export async function readIfThere(holder: BoundDevice, key: KeyRef, hasKcv = false): Promise<KeyRecord | null> {

@@ -6,8 +6,8 @@ import * as by from './evidence.ts';
 
 const EVIDENCE = {
   /**
-   * A plan finds that the target already has a copy. A plan only predicts, so it compares a private key by its public
-   * key, and does not use the private key.
+   * A plan finds that the target already has a copy. This row compares a private key by its public key.
+   * src/plan/target/unproven-keys.ts then asks for the proofs of an EC key.
    */
   plan: [by.listedFingerprints, by.plannedFingerprint],
   /** A throw-away secret has gone from the source to the target. A private key is compared where it arrives. */
@@ -29,7 +29,8 @@ const EVIDENCE = {
 
   /** A rollback deletes the copy, so a KCV is never enough. */
   rollback: [by.freshFingerprints, by.challenge, by.requireUsable, by.arrivalFingerprint],
-  rollbackByRecord: [by.arrivalFingerprint],
+  /** The key is a successor, or the operator has overridden the gate. So it need not prove its public key. */
+  rollbackByRecord: [by.arrivalFingerprint, by.arrivalHint],
 
   /**
    * The gate also judges keys that are switched off. Such a key cannot compute a fingerprint, so only its records and

@@ -4,6 +4,7 @@ import { formsOfName, hasName } from '../../keys/key-name.ts';
 import { type AttributeName, isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
+import { ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
 import { type Answer, met, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { usesLostSince } from './uses.ts';
@@ -47,6 +48,13 @@ async function sourceOf(copy: CopyAtRisk): Promise<Answer> {
   }
   if (isLockedSince(question.planned, source))
     return open('only-here', 'its source key can no longer be exported, so nobody could make this copy again');
+  // A lost use explains a missing proof, and the need `uses` reports it. A failed run deletes a copy of its own.
+  if (copy.kind === 'rollback' && usesLostSince(question.planned, source).length === 0) {
+    const material = materialOf(question.planned.locator, context.options.salt);
+    const ownership = await ownershipOf({ bound, record: question.planned, entry: undefined }, material);
+    if (ownership !== 'proven')
+      return open('not-comparable', `nothing shows that its source key still exists: ${whyUnproven(source, name)}`);
+  }
   if (await isClosedFolder(copy, bound))
     return open('only-here', `the key pair that opens ${name} no longer exists, so this may be the only copy`);
   return met(stays.seen(bound, 'its source key'));

@@ -14,6 +14,7 @@ import { whyNoStatement } from '../../keys/statement.ts';
 import { isCleared } from '../../ledger/findings.ts';
 import { readLeaveList } from '../../ledger/leave-list.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
+import { recordRefutedProofs } from '../../ledger/pair-proofs.ts';
 import { writeRecord } from '../../ledger/records.ts';
 import { consentIn } from '../../ledger/run-facts.ts';
 import {
@@ -119,6 +120,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
     // This check would replace the record that it does not understand, or a check that has understood it.
     if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
+    await recordRefutedProofs({ ...own.head, home: options.home }, ledger, own.objects);
     await ledger.others?.publish();
     const results = checked.objects.map(({ result }) => result);
     const consent = { allowed, migration: migration?.file };

@@ -14,6 +14,7 @@ import type { Pin } from '../../plan/saved/pin.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import { type Plan, type PlanHead, releaseItems } from '../../plan-model/model.ts';
+import { workOf } from '../../plan-model/work.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { newRunId } from '../../storage/run-id.ts';
@@ -127,6 +128,12 @@ export async function planFor(
       onProgress: display.show,
     });
     await recordWorkingKeys(options.home, { head, items }, bound.ledger);
+    if (head.summary.block > 0 && workOf(head).kind === 'retire')
+      await (await import('./blocked-step-proofs.ts')).recordProofsOfBlocked(
+        options.home,
+        { head, items },
+        bound.devices.values(),
+      );
     return { head: { ...head, project: placeOfProject(options) }, items };
   } finally {
     display.stop();

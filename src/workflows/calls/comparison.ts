@@ -7,16 +7,17 @@ import type { RunBasis } from './run-basis.ts';
 import { boundDevice } from './run-devices.ts';
 
 type Run = Pick<RunBasis, 'devices' | 'salt'>;
-type Comparison = Record<'source' | 'target', KeyRef> & Partial<Pick<FactsFor<'run'>, 'known' | 'mayBeWeak'>>;
+type Comparison = Record<'source' | 'target', KeyRef> &
+  Partial<Pick<FactsFor<'run'>, 'known' | 'mayBeWeak' | 'isNewCopy'>>;
 
 export const sideOf = ({ devices }: Run, key: KeyRef): Side => ({ bound: boundDevice(devices, key.device), key });
 
 export async function compareKeys(
   purpose: 'run' | 'verify' | 'rollback',
   run: Run,
-  { source, target, known = null, mayBeWeak = false }: Comparison,
+  { source, target, known = null, mayBeWeak = false, isNewCopy = false }: Comparison,
 ): Promise<Verification> {
-  const facts = { source: sideOf(run, source), copy: sideOf(run, target), salt: run.salt, known, mayBeWeak };
+  const facts = { source: sideOf(run, source), copy: sideOf(run, target), salt: run.salt, known, mayBeWeak, isNewCopy };
   return verificationOf(await prove(purpose, facts));
 }
 

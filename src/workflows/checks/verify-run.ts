@@ -3,6 +3,7 @@
  */
 
 import { copiesVersions, type Fact } from '../../device/action-spec.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
@@ -24,7 +25,17 @@ import { readReason, storedReason } from '../../plan-model/causes.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { itemName, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import { materialIn } from '../../proof/known-key.ts';
-import { hasForeignFingerprint, hasOtherMaterial, onCode, readIfThere, saltBytes } from '../../proof/material.ts';
+import {
+  hasOtherMaterial,
+  type Material,
+  materialOf,
+  onCode,
+  provesMaterial,
+  readIfThere,
+  refOn,
+  saltBytes,
+} from '../../proof/material.ts';
+import { needsPairProof, ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
 import { prove } from '../../proof/prove.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -349,8 +360,6 @@ async function compareMaterial(
     const now = await readIfThere(from, source).catch(onCode('key-ambiguous', null));
     if (now !== null && worksAgain(now, run.ledger)) run.working.push(now);
   }
-  if (from && verification?.result === 'same' && (await hasForeignFingerprint(from, planned, run.plan.salt)))
-    verification = null;
   const isSame = verification?.result === 'same';
   if (isSame && (recorded === null || entry?.isSwitchedOff !== true)) return { verification, error: null };
   const failure = (code: ErrorCode, message: string): Result => ({
@@ -362,10 +371,49 @@ async function compareMaterial(
       'key-stale',
       `the source key "${shownName(planned)}" on ${from.settings.name} has other material now than at the time of the run`,
     );
+  const doubt = isSame || isReplaced || from === undefined ? null : await doubtAboutSource(run, from, planned, target);
+  if (doubt?.code === 'key-stale') return { verification: null, error: doubt };
   if (verification?.result === 'different')
     return failure('verification-failed', `"${shownName(planned)}" on ${target.device} does not match its source`);
-  const result = await byRecords(run, target, recorded, isReplaced ? undefined : entry?.compared);
-  return isReplaced ? { verification: null, error: result.error, isReplaced } : result;
+  const result = await byRecords(run, target, recorded, isReplaced ? { isSuccessor: true } : { mark: entry?.compared });
+  if (isReplaced) return { verification: null, error: result.error, isReplaced };
+  if (result.error !== null || (result.verification !== null && doubt === null)) return result;
+  const error = verify === 'weak' ? null : (doubt ?? (await doubtAboutCopy(run, planned, target)));
+  return { verification: null, error };
+}
+
+const notComparable = (planned: KeyRecord, why: string): KeyferryError =>
+  new KeyferryError('capability-missing', `"${shownName(planned)}" cannot be compared: ${why}`);
+
+/** A record says nothing about a private key that may have taken the place of the source key since the run. */
+async function doubtAboutSource(
+  run: Verifying,
+  from: BoundDevice,
+  planned: KeyRecord,
+  target: KeyRef,
+): Promise<KeyferryError | null> {
+  if (!needsPairProof(from, planned)) return null;
+  const material = materialOf(planned.locator, run.plan.salt);
+  const record = await readIfThere(from, refOn(from, planned.locator, material)).catch(
+    onCode('key-ambiguous', planned),
+  );
+  if (record === null) return null;
+  const old = { bound: from, record, entry: run.ledger?.find(planned) };
+  const copyHas = (proof: Material) => provesMaterial(boundDevice(run.devices, target.device), target.locator, proof);
+  const ownership = await ownershipOf(old, material, copyHas);
+  if (ownership === 'foreign')
+    return new KeyferryError(
+      'key-stale',
+      `the source key "${shownName(planned)}" on ${from.settings.name} does not have the public key that the run has copied`,
+    );
+  return ownership === 'unproven' ? notComparable(planned, whyUnproven(record, from.settings.name)) : null;
+}
+
+async function doubtAboutCopy(run: Verifying, planned: KeyRecord, target: KeyRef): Promise<KeyferryError | null> {
+  const holder = boundDevice(run.devices, target.device);
+  if (!needsPairProof(holder, planned)) return null;
+  const copy = await holder.device.read({ ...target, salt: run.plan.salt }, { kcv: false });
+  return notComparable(planned, whyUnproven(copy, holder.settings.name));
 }
 
 /** Says which use or restriction of the planned key the arrived key lacks, or returns null. */
@@ -408,10 +456,21 @@ export function hasMovedOn(ledger: Ledger | undefined, locator: Locator): boolea
 }
 
 /** Compares a key with the records of its run and of the retirement, because its source may no longer exist. */
-async function byRecords(run: Verifying, key: KeyRef, recorded: Fingerprint | null, mark?: Mark): Promise<Result> {
+async function byRecords(
+  run: Verifying,
+  key: KeyRef,
+  recorded: Fingerprint | null,
+  { mark, isSuccessor = false }: { readonly mark?: Mark | undefined; readonly isSuccessor?: boolean } = {},
+): Promise<Result> {
   const own = recorded?.sample === undefined ? undefined : { fingerprint: recorded, salt: run.plan.salt };
   const sampled = mark === undefined ? own : materialIn(mark);
-  const proof = await prove('verifyByRecord', { copy: sideOf(run, key), salt: run.salt, recorded, sampled });
+  const proof = await prove('verifyByRecord', {
+    copy: sideOf(run, key),
+    salt: run.salt,
+    recorded,
+    sampled,
+    isSuccessor,
+  });
   if (proof === null) return { verification: null, error: null };
   const message = `the key on ${key.device} does not match the key that the run recorded`;
   const error = proof.isSame ? null : new KeyferryError('verification-failed', message);
