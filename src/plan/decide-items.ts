@@ -41,6 +41,7 @@ import { withChanges } from './steps/preview-changes.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
 import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
+import { unprovenKeyFinding } from './target/unproven-keys.ts';
 import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
 import { hasTrials } from './wrapping/trials.ts';
 import { lengthProblem } from './wrapping/wrapping-length.ts';
@@ -215,6 +216,15 @@ async function previewGroup<Item extends Candidate>(
       return false;
     });
   }
+  await inParallel(drafts.values(), keysAtOnce(context.devices.values()), async (draft) => {
+    const finding = await unprovenKeyFinding(draft, context);
+    if (finding === null) return;
+    if (finding.level === 'note') return addNote(draft, finding);
+    // The reason of a duplicate says that the target has the key.
+    draft.reasons.length = 0;
+    if (finding.level === 'skip') Object.assign(draft, { action: 'skip', reasons: [finding.reason] });
+    else block(draft, finding);
+  });
   for (const draft of drafts.values()) {
     if (draft.action === 'block') addWayBack(draft, context);
     const instead = draft.action === 'move' ? await insteadOfWeakCopy(draft, context) : null;

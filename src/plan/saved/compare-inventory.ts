@@ -27,6 +27,7 @@ import type { MakePlanOptions } from '../make-plan.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';
 import { routesOf } from '../steps/routes.ts';
 import { type PreviewOptions, previewContext } from '../steps/step-preview.ts';
+import { privateCopyIn } from '../target/unproven-keys.ts';
 
 /**
  * Compares the devices that are in use with those of the plan. Throws `plan-devices` with a list of all differences.
@@ -141,10 +142,10 @@ export async function copiesOnTarget(
   });
   const keys = items.filter(({ source }) => source.kind === 'key');
   const copies = new Map<number, ArrivedCopy>();
-  for await (const { candidate, draft } of decideItems(keys, context)) {
+  for await (const { candidate, draft } of decideItems(keys, { ...context, onlyFindsCopies: true })) {
     if (draft.action !== 'duplicate') continue;
     const { key, isReplaced } = arrivedKey(draft.scope, playbook);
-    copies.set(candidate.index, { key, isReplaced, comparedBy: draft.comparedBy });
+    copies.set(candidate.index, { key, isReplaced, comparedBy: draft.comparedBy, privateCopy: privateCopyIn(draft) });
   }
   return copies;
 }
@@ -154,6 +155,8 @@ export interface ArrivedCopy {
   readonly key: KeyRef | null;
   /** True if the key is the successor of the source key, and not a copy. */
   readonly isReplaced: boolean;
+  /** See `Finding`. It is set under any name. */
+  readonly privateCopy?: KeyRef | undefined;
   /** See `Draft`. */
   readonly comparedBy?: FingerprintMethod;
 }

@@ -46,6 +46,8 @@ export interface PreviewContext {
   readonly migration?: string | undefined;
   /** True if a copy in a key service is unfinished as long as the ledger has no proof of its material. */
   readonly repeatsProofs?: boolean | undefined;
+  /** True if the records of the items come from an earlier plan, so that their source keys may have changed or gone. */
+  readonly onlyFindsCopies?: true;
   /** True if the devices are also asked which attributes will differ on the copies. */
   readonly namesDifferences?: true;
   /** Gets the warnings of the gate. */

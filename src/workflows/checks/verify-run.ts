@@ -234,6 +234,10 @@ async function verifyEarlierCopy(run: Verifying, stored: StoredItem, copy: Earli
   }
   if (copy.key !== null)
     return await verifyItem(run, { ...stored, target: { ...copy.key, isReplaced: copy.isReplaced } });
+  if (copy.privateCopy !== undefined && source.kind === 'key')
+    return await compareMaterial(run, source.record, copy.privateCopy, false).catch((error: unknown) =>
+      failureOf(run, error),
+    );
   // The preview finds a copy with another name only by its fingerprint.
   const method = copy.comparedBy ?? (source.kind === 'key' ? source.record.locator.fingerprint?.method : undefined);
   return { verification: method === undefined ? null : verificationOf({ method, isSame: true }), error: null };

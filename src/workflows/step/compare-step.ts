@@ -1,5 +1,6 @@
 /** Carries out a step that compares two keys. No single device can do this, so the engine does it. */
 
+import { arrivalOf } from '../../device/action-spec.ts';
 import type { Outputs } from '../../device/adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
@@ -19,7 +20,8 @@ export async function sameKey(
     throw new KeyferryError('argument-invalid', `${operation} compares two keys`);
   const mayBeWeak = run.playbook.verify === 'weak';
   const known = context.source !== null && isSameObject(context.source.ref, source) ? context.source.fingerprint : null;
-  const verification = await compareKeys('run', run, { source, target, known, mayBeWeak });
+  const isNewCopy = isKeyAndCopy(run, context, source, target) && hasCreatedCopy(context);
+  const verification = await compareKeys('run', run, { source, target, known, mayBeWeak, isNewCopy });
   if (isKeyAndCopy(run, context, source, target) || isKeyAndCopy(run, context, target, source))
     context.recordVerification(verification);
   const { method, strength, result } = verification;
@@ -34,11 +36,18 @@ export async function sameKey(
     throw new KeyferryError(
       'capability-missing',
       `no method compares this key on ${source.device} and ${target.device}`,
-      { hint: 'Set `verify: weak` in the playbook if a comparison of the KCVs, or no comparison, is enough.' },
+      { hint: source.locator.class === 'private' ? PRIVATE_KEY_HINT : SECRET_KEY_HINT },
     );
   }
   return { method, strength };
 }
+
+const SECRET_KEY_HINT = 'Set `verify: weak` in the playbook if a comparison of the KCVs, or no comparison, is enough.';
+const PRIVATE_KEY_HINT =
+  'Let the key sign (CKA_SIGN), so that it can prove its public key. Set `verify: weak` in the playbook if no comparison is enough.';
+
+const hasCreatedCopy = ({ target, existingObjects }: SequenceContext): boolean =>
+  target !== null && !existingObjects.some(({ step }) => arrivalOf(step.spec) !== null);
 
 const isSameObject = (one: KeyRef, other: KeyRef): boolean =>
   one.device === other.device && locatorName(one.locator) === locatorName(other.locator);
