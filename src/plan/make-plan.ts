@@ -30,8 +30,9 @@ import type { Pin } from './saved/pin.ts';
 import { emptyPlanBlocks } from './selection/missed-keys.ts';
 import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
 import { mayRun, templateReferences } from './steps/preview-arguments.ts';
-import { changesAttributes, previewPreparedChanges } from './steps/preview-changes.ts';
+import { changesAttributes, destroysFoundKey, previewPreparedChanges } from './steps/preview-changes.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, effectivePlaybook, routesOf } from './steps/routes.ts';
+import { sideLossBlocks } from './steps/side-losses.ts';
 import { previewContext } from './steps/step-preview.ts';
 import { chosenMechanisms } from './wrapping/choose-mechanism.ts';
 import { moreCanaries } from './wrapping/more-canaries.ts';
@@ -118,9 +119,8 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });
-  const context = changesAttributes(playbook)
-    ? { ...general, prepared: await previewPreparedChanges(general) }
-    : general;
+  const isFollowed = changesAttributes(playbook) || destroysFoundKey(playbook);
+  const context = isFollowed ? { ...general, prepared: await previewPreparedChanges(general) } : general;
   const previewItems = async (): ReturnType<typeof planItems> => {
     const pairs = options.expectsMoves === true ? trials.generateAhead(context) : undefined;
     let ahead: Promise<void> | undefined;
@@ -217,6 +217,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
       ...(hasOwn ? findings.canaryBlocks : []),
       ...findings.blocks,
       ...contradictions.blocks,
+      ...sideLossBlocks(context.prepared?.sideLosses ?? [], items, playbook),
       ...(options.keepsKeysOn === undefined ? [] : lossesOn(options.keepsKeysOn, countedEffects)),
       ...(around?.blocks ?? []),
       ...emptyPlanBlocks(playbook, { summary, each }),

@@ -21,8 +21,9 @@ import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
 import { readIfThere } from '../../proof/material.ts';
 import type { PlannedChange, PreviewedCall } from '../forecast/predict-call.ts';
 import { producerIn } from './own-keys.ts';
+import type { SideLoss } from './side-losses.ts';
 
-/** The previews of `prepare` and `finally`, for a playbook that changes attributes. */
+/** The previews of `prepare` and `finally`, for a playbook that changes attributes or destroys a key that it finds. */
 export interface PreparedChanges {
   /** The keys that these steps find or change, as outputs. */
   readonly steps: Scope['steps'];
@@ -30,6 +31,8 @@ export interface PreparedChanges {
   readonly keys: ChangedKeys;
   /** The calls that change attributes. */
   readonly calls: ReadonlyMap<Step, PreviewedCall>;
+  /** The previews of the items add their own. */
+  readonly sideLosses: SideLoss[];
 }
 
 interface Surroundings {

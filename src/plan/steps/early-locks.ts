@@ -34,7 +34,9 @@ export function whyTooEarly(change: AttributeChange, playbook: Playbook, { steps
   const transfers = transfersIn(steps, playbook);
   const copying = transfers.findLast((step) => COPYING.includes(factOf(step, playbook)));
   const proofs = copying && steps.slice(steps.indexOf(copying)).filter((step) => provesCopy(step, playbook));
-  const awaited = proofs?.some(isDone) === false ? proofs[0] : transfers.findLast((step) => !isDone(step));
+  // Beside a proven copy, a file with the key that is wrapped already is not needed to save that key.
+  const needed = transfers.filter((step) => copying === undefined || factOf(step, playbook) !== 'package');
+  const awaited = proofs?.some(isDone) === false ? proofs[0] : needed.findLast((step) => !isDone(step));
   const start = `sets ${changeInWords(change)} for ever`;
   const risk = 'so the key could be stranded on its device';
   if (proofs?.length === 0)

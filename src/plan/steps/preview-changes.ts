@@ -10,7 +10,9 @@ import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { ChangedKeys, changedKeyOf, type PreparedChanges } from './changed-keys.ts';
 import { whyLockIsEarly } from './early-locks.ts';
 import { whyLeftOut } from './left-out-steps.ts';
+import { producerIn } from './own-keys.ts';
 import { isTemplateKnown, mayRun, previewArguments } from './preview-arguments.ts';
+import { type SideLoss, sideLossOf } from './side-losses.ts';
 import { type PreviewContext, previewCalls } from './step-preview.ts';
 
 export const changesAttributes = ({ prepare, each, afterEach, finally: last }: Playbook): boolean =>
@@ -19,15 +21,27 @@ export const changesAttributes = ({ prepare, each, afterEach, finally: last }: P
 const findsKey = ({ spec }: Step): boolean =>
   spec.effect === 'read' && Object.values(spec.outputs).some(({ type }) => type === 'key');
 
+export function destroysFoundKey(playbook: Playbook): boolean {
+  const { prepare, each, afterEach, finally: last } = playbook;
+  return [...prepare, ...each, ...afterEach, ...last].some(({ spec, with: { key } }) => {
+    const finder = spec.effect === 'destroy' ? producerIn(key, playbook)?.step : undefined;
+    return finder !== undefined && findsKey(finder);
+  });
+}
+
 export async function previewPreparedChanges(context: PreviewContext): Promise<PreparedChanges> {
   const { playbook, planScope } = context;
   const steps: Record<string, Scope['steps'][string]> = {};
   const calls = new Map<Step, PreviewedCall>();
+  const sideLosses: SideLoss[] = [];
   const scope = { ...planScope, steps };
   const follow = async (step: Step, keys: ChangedKeys): Promise<void> => {
+    if (!mayRun(step, scope)) return;
     const isKnown = Object.values(step.with).every((template) => isTemplateKnown(template, scope));
-    if (!(setsAttribute(step.spec) || (findsKey(step) && isKnown)) || !mayRun(step, scope)) return;
     const args = keys.applyTo(step, previewArguments(step, scope));
+    const sideLoss = sideLossOf({ step, args }, null, playbook);
+    if (sideLoss !== null) sideLosses.push(sideLoss);
+    if (!setsAttribute(step.spec) && !(findsKey(step) && isKnown)) return;
     const [findings = []] = await previewCalls(step, [args], [], context);
     const call = { step, args, findings };
     const outputs = findsKey(step) ? findings.find((each) => each.outputs)?.outputs : changedKeyOf(call);
@@ -41,7 +55,7 @@ export async function previewPreparedChanges(context: PreviewContext): Promise<P
   for (const step of playbook.prepare) await follow(step, prepared).catch(passOverExpression);
   const finished = new ChangedKeys(context, prepared);
   for (const step of playbook.finally) await follow(step, finished).catch(passOverExpression);
-  return { steps, keys: prepared, calls };
+  return { steps, keys: prepared, calls, sideLosses };
 }
 
 /** plan-findings.ts blocks the plan for an expression that fails. */
@@ -56,6 +70,8 @@ export async function withChanges(
   keys: ChangedKeys,
   context: PreviewContext,
 ): Promise<PreviewedCall> {
+  const sideLoss = sideLossOf(call, draft.record, context.playbook);
+  if (sideLoss !== null) context.prepared?.sideLosses.push(sideLoss);
   const findings = keys.review(call);
   if (!setsAttribute(call.step.spec)) return { ...call, findings };
   const planned = await keys.predict(call);

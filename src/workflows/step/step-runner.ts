@@ -44,6 +44,7 @@ import {
   sequenceStates,
 } from './sequence.machine.ts';
 import type { OpenCall, SequenceContext } from './sequence-context.ts';
+import { whySideLoss } from './side-loss-step.ts';
 import { recordResult, violationError } from './step-result.ts';
 import { deleteCreatedObject, undo } from './undo.ts';
 
@@ -197,6 +198,8 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
     if (run.stop.isInterrupted) throw new Suspension('stopped', null);
     if (hasExpired(args, run.clock.now()) && context.renewInputs(step)) return 'step.renew';
     if (step.spec.effect !== 'read') {
+      const sideLoss = await whySideLoss(run, step, context, args);
+      if (sideLoss !== null) return refuseSideLoss(run, step, sideLoss);
       const passage = await (setsAttribute(step.spec) ? passAttributeChange : passGate)(run, step, context, args);
       if (passage === null) return 'step.left-out';
       if (!('withdrawn' in passage)) return await changeDevice(run, step, context, { args, passage });
@@ -238,6 +241,13 @@ function judgeMissingInput(
     ),
   );
   return 'step.failed';
+}
+
+/** A clean-up also follows a failure or a cancellation, so it is no further failure if its step must not run. */
+function refuseSideLoss({ observer }: StepRun, step: Step, reason: string): SequenceEvent {
+  if (!isCleanUp(step)) throw new KeyferryError('data-at-risk', `${reason}. It changed nothing.`);
+  observer.notice(`${reason}, so the step is left out`);
+  return 'step.left-out';
 }
 
 function refuseChange({ id, target, action }: Step, context: SequenceContext): SequenceEvent {

@@ -53,7 +53,7 @@ const PREPARE = [
   },
 ];
 
-const FINALLY = [
+export const FINALLY = [
   { do: 'source.delete-key', with: { key: ref('steps.wrapper.key') } },
   { do: 'target.delete-key', with: { key: ref('steps.pair.private_key') } },
   { do: 'target.delete-key', with: { key: ref('steps.pair.public_key') } },
