@@ -109,7 +109,7 @@ async function withYubiHsmKey(fixture: PlaybookFixture): Promise<void> {
 }
 
 function withKeyFile(fixture: PlaybookFixture): void {
-  STORES.keystore.generate?.(join(fixture.dir, 'old'), 'payments-ec');
+  STORES.keystore.generate?.(join(fixture.dir, 'old'), 'payments-ec', { id: '01', type: 'ec', isExportable: true });
   fixture.write('devices.yaml', stringify({ devices: { old: STORES.keystore.settings('old') } }));
 }
 

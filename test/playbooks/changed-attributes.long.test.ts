@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { startCli } from '../support/cli/built-cli.ts';
-import { COMPARE, DELETE, MOVE, ownMove, ref, set, unwrap, WRAP } from '../support/playbooks/own-move.ts';
+import { COMPARE, DELETE, FINALLY, MOVE, ownMove, ref, set, unwrap, WRAP } from '../support/playbooks/own-move.ts';
 
 const LOCK = set('extractable', false);
 const RENAME = set('label', `OLD-${ref('key.label')}`);
@@ -40,6 +40,12 @@ describe('a lock of the source key', () => {
     const fixture = await ownMove({ each: [WRAP, unwrap(), { ...COMPARE, when: FIRST_ONLY }, LOCK] });
     const { items } = await fixture.json<PlanDocument>(3, 'plan', 'own.yaml');
     expect(items.map(({ action }) => action)).toEqual(['move', 'block']);
+  });
+
+  test('may stand between the comparison and a file with the wrapped key', async () => {
+    const write = { do: 'file.write', with: { path: `${ref('key.label')}.bin`, data: ref('steps.wrapped.data') } };
+    const fixture = await ownMove({ each: [...MOVE, LOCK, write] });
+    expect(await fixture.said(0, 'run', 'own.yaml', '--yes')).toContain('2 migrated');
   });
 
   test('in prepare blocks the wrap of that key', async () => {
@@ -85,6 +91,49 @@ describe('a lock of the source key', () => {
     const fixture = await ownMove({ each: [...MOVE, LOCK, { ...FAILING, when: FIRST_ONLY }] });
     await fixture.runOwn(1);
     expect((await fixture.keysOn('target')).map(({ label }) => label)).toContain('pay-0001');
+  });
+});
+
+describe('a step that finds the key of another item', () => {
+  const found = { ...FIND, with: { name: 'pay-0002' } };
+  const LOSSES = [
+    ['locks', set('extractable', false, 'steps.found.key')],
+    ['destroys', { ...DELETE, with: { key: ref('steps.found.key') } }],
+  ] as const;
+
+  describe.each(LOSSES)('and %s it', (_, loss) => {
+    test.each([
+      ['in prepare', { prepare: [found, loss], each: MOVE }],
+      ['for the first item', { each: [...MOVE, found, loss] }],
+      [
+        'in finally, after a condition has left it out',
+        { each: [{ ...WRAP, when: FIRST_ONLY }, unwrap(), COMPARE], finally: [found, loss, ...FINALLY] },
+      ],
+    ])('%s blocks the whole plan', async (_, blocks) => {
+      const fixture = await ownMove(blocks);
+      const before = await fixture.keysOn('source');
+      expect(await fixture.said(3, 'run', 'own.yaml', '--yes', '--skip-blocked')).toMatch(
+        /the key pay-0002, which has no proven copy by then/,
+      );
+      expect([await fixture.keysOn('source'), await fixture.keysOn('target')]).toEqual([before, []]);
+    });
+
+    test('in finally is left out if that item has failed', async () => {
+      const each = [...MOVE, { ...FAILING, when: `!(${FIRST_ONLY})` }];
+      const fixture = await ownMove({ each, finally: [found, loss, ...FINALLY] });
+      const before = await fixture.keysOn('source');
+      expect(await fixture.said(1, 'run', 'own.yaml', '--yes')).toContain('so the step is left out');
+      expect(await fixture.keysOn('source')).toEqual(before);
+    });
+
+    test('in finally runs after the comparison, and the plan names the key', async () => {
+      const fixture = await ownMove({ each: MOVE, finally: [found, loss, ...FINALLY] });
+      expect(await fixture.said(0, 'run', 'own.yaml', '--yes')).toMatch(
+        /Cannot be undone: \w+ on source: 1 secret key \(pay-0002\)/,
+      );
+      const exportable = (await fixture.keysOn('source')).filter(({ attributes }) => attributes.extractable);
+      expect(exportable.map(({ label }) => label)).toEqual(['pay-0001']);
+    });
   });
 });
 
@@ -190,6 +239,25 @@ describe('a rollback', () => {
       /encrypt stays as it is, because run \S+ has retired/,
     );
     expect([await fixture.keysOn('source'), (await fixture.keysOn('target')).length]).toEqual([retired, 2]);
+  });
+
+  test('switches no use on against a step 1 that has found nothing to do for this key', async () => {
+    const each = [set('encrypt', false), set('wrap', false), set('sign', false)];
+    const fixture = await ownMove({ keys: { from: 'source', where: FIRST_ONLY }, each });
+    fixture.writeMigration();
+    await fixture.exitsWith(0, 'migrate', '--yes');
+    const run = await fixture.runOwn();
+    expect(await fixture.said(0, 'retire', '--step', '1', '--yes')).toContain('1 key now only decrypts');
+    const retired = await fixture.keysOn('source');
+    expect(await fixture.said(3, 'rollback', run, '--yes')).toContain('has retired the key');
+    expect(await fixture.keysOn('source')).toEqual(retired);
+  });
+
+  test('that keeps all copies does not call itself complete', async () => {
+    const fixture = await ownMove({ each: [...MOVE, set('encrypt', false), LOCK] });
+    expect(await fixture.said(1, 'rollback', await fixture.runOwn(), '--yes')).toMatch(
+      /pay-0001 copy stays .* Partly rolled back/,
+    );
   });
 });
 

@@ -149,7 +149,10 @@ async function showText(
       stays: item.isStatement ? 'stays' : stayed,
       undone: item.isAddition ? 'stays, but loses' : undone,
     };
-    const words = item.isRestoration ? ATTRIBUTES : usualWords;
+    // Between rows about attributes, the column has no title that says what stays.
+    const isAmongAttributes = kind === 'copies' && tally.restorations.length + tally.unrestored > 0;
+    const copyWords = isAmongAttributes ? { stays: `copy ${stayed}`, undone: `copy ${usualWords.undone}` } : usualWords;
+    const words = item.isRestoration ? ATTRIBUTES : copyWords;
     const paint = isDeleted && !item.isRestoration ? styles.red : styles.green;
     rows += 1;
     if (stays !== null && staying.length < limit)

@@ -46,7 +46,9 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   const isCutOff = result.error?.code === 'interrupted' && state !== 'paused';
   const missed = state === 'done' ? missedCount(plan, skippedBy) : 0;
   const isIncomplete = missed > 0 || (['done', 'rolled-back'].includes(state) && lacksManifest(result));
-  const text = isCutOff ? 'Interrupted' : isIncomplete ? 'Incomplete' : phaseWords(state);
+  const keepsAll = state === 'rolled-back' && !counts.rolledBack && counts.migrated > 0;
+  const phase = keepsAll ? 'Partly rolled back' : phaseWords(state);
+  const text = isCutOff ? 'Interrupted' : isIncomplete ? 'Incomplete' : phase;
   const isGood = state === 'done' && counts.failed + counts.needsAttention === 0 && !isIncomplete;
   const word = isGood ? styles.green(text) : styles.yellow(text);
   const time = `${isOver(state) && !isIncomplete ? 'in' : 'after'} ${duration(result.seconds)}`;

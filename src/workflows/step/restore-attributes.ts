@@ -13,7 +13,8 @@ import {
   whyOneWay,
 } from '../../keys/attribute-change.ts';
 import { ENCRYPTING, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
-import { isOff, type KeyEntry } from '../../ledger/entry.ts';
+import { isOff, type KeyEntry, newer, type SwitchOff, type Witness } from '../../ledger/entry.ts';
+import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../proof/material.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
@@ -106,19 +107,42 @@ async function whyNameIsTaken(run: GatedRun, changed: ChangedKey, history: Attri
 }
 
 /** A retirement relies on the uses that it has found off, and the ledger knows the retired key by its name. */
-function whyRetired({ gate, id }: GatedRun, { names }: ChangedKey, history: AttributeHistory): string | null {
+function whyRetired(run: GatedRun, { names }: ChangedKey, history: AttributeHistory): string | null {
+  const { gate, id } = run;
   const use = useOf(history);
   if (!isRenaming(history) && (use === undefined || history.before !== true)) return null;
   const concernsStep1 = use === undefined || ENCRYPTING.includes(use);
   const retirementOf = (entry: KeyEntry | undefined): { readonly run: string | null } | undefined => {
     if (isOff(entry?.decryption)) return entry.decryption.by;
-    return outOfService(entry)?.by ?? (concernsStep1 && isOff(entry?.encryption) ? entry.encryption.by : undefined);
+    if (entry === undefined || !concernsStep1) return outOfService(entry)?.by;
+    return outOfService(entry)?.by ?? (isOff(entry.encryption) ? entry.encryption.by : firstStepBeside(entry, run));
   };
   const concerned = isRenaming(history) ? names.slice(1) : names;
   const retiring = concerned.map((locator) => retirementOf(gate.ledger.find({ locator }))?.run ?? id);
   const other = retiring.find((each) => each !== id);
   if (other === undefined) return null;
   return `run ${other} has retired the key; roll back that run first, or use --override if it has nothing to roll back`;
+}
+
+const FIRST_STEPS = new WeakMap<Ledger, ReadonlyMap<string, SwitchOff>>();
+
+/** Step 1 of `retire` leaves out a moved key that no longer encrypts, so only other keys have its record. */
+function firstStepBeside(entry: KeyEntry, { gate: { ledger }, plan }: GatedRun): Witness | undefined {
+  if (entry.encryption !== undefined || entry.arrival?.state !== 'holds') return undefined;
+  const steps = FIRST_STEPS.get(ledger) ?? newestFirstSteps(ledger);
+  FIRST_STEPS.set(ledger, steps);
+  const step = steps.get(entry.locator.serial);
+  return step !== undefined && step.at > Math.max(Date.parse(plan.createdAt), entry.arrival.at) ? step.by : undefined;
+}
+
+/** Maps the serial number of a device to the newest step 1 that a migration has taken there. */
+function newestFirstSteps(ledger: Ledger): ReadonlyMap<string, SwitchOff> {
+  const steps = new Map<string, SwitchOff>();
+  for (const { encryption, locator } of ledger.keys()) {
+    const isOfMigration = isOff(encryption) && encryption.by.typedInputs !== undefined;
+    if (isOfMigration) steps.set(locator.serial, newer(steps.get(locator.serial), encryption));
+  }
+  return steps;
 }
 
 /** Returns false if an attribute could not be restored. The key is then listed as a leftover. */
