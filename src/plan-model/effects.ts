@@ -114,8 +114,12 @@ export function finalEffectSentences(effects: readonly CountedEffect[] = [], isS
 }
 
 function keptSentences(effects: readonly CountedEffect[]): readonly string[] {
+  const lasting = effects.filter(({ outlastsRollback, whyFinal }) => outlastsRollback && whyFinal === undefined);
+  // The alias of a new key is only the name of that key.
+  const namesNewKey = ({ what, device }: CountedEffect): boolean =>
+    what === 'alias' && lasting.some((each) => each.fate === 'created' && each.device === device && each.what !== what);
   const kept = groupBy(
-    effects.filter(({ outlastsRollback, whyFinal }) => outlastsRollback && whyFinal === undefined),
+    lasting.filter((effect) => !namesNewKey(effect)),
     ({ fate, device, what }) => [fate, device, what].join('\n'),
   );
   const parts = [...kept.values()].flatMap((alike) =>
