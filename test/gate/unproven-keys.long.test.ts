@@ -9,7 +9,7 @@ import { CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { inHsm } from '../sequences/device-keys.ts';
 import { editFile, screenOf } from '../support/files/listed-data.ts';
 import { Authority, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
-import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { openedHandover, stateOf, TwoSites } from './two-sites.ts';
 
@@ -155,7 +155,7 @@ test('the proof of step 1 ends with its rollback', async () => {
 test('the proof of step 1 does not count for a key with another use', async () => {
   const fixture = await moved();
   await fixture.retire(0, 1);
-  await swap(fixture, { DERIVE: true });
+  await swap(fixture, { UNWRAP: true });
   await expectKept(fixture);
 });
 
@@ -177,10 +177,17 @@ test('a playbook that only deletes warns that the swapped key exists nowhere els
   expect(await screenOf(fixture, 'plan', 'delete.yaml', '--items')).toContain('exists nowhere else');
 });
 
-test('the plan blocks a key whose copy could give no proof, and verify: weak moves it', async () => {
+test('a key that only derives gives its proof by ECDH', async () => {
   const fixture = await withKey();
   await change(fixture, 'source', CKO.PRIVATE_KEY, 'web', { SIGN: false, DERIVE: true });
-  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 3: .*let the old key sign.*"verify: weak"/);
+  await fixture.migrate(0);
+  expect(await screenOf(fixture, 'check', '--items')).toMatch(/^exit 0: .*the same key is on target/);
+});
+
+test('the plan blocks a key whose copy could give no proof, and verify: weak moves it', async () => {
+  const fixture = await withKey(new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'cloudhsm')));
+  await change(fixture, 'source', CKO.PRIVATE_KEY, 'web', { SIGN: false, DERIVE: true });
+  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 3: .*--enable-ecdh-without-kdf.*"verify: weak"/);
   expect(await fixture.labels('target')).toEqual([]);
 
   fixture.write(

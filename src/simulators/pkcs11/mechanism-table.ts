@@ -34,6 +34,7 @@ export type MechanismOperation =
   | 'aes-gcm-with-iv'
   /** Hashes the data with the row's `hash` and signs it. The signature is r ‖ s. */
   | 'ecdsa'
+  | 'ecdh'
   | 'edwards-key-pair-gen'
   | 'eddsa'
   /**
@@ -107,6 +108,7 @@ export const OPERATION_KEY_TYPE: Readonly<Record<MechanismOperation, readonly nu
   'aes-gcm': [CKK.AES],
   'aes-gcm-with-iv': [CKK.AES],
   ecdsa: [CKK.EC],
+  ecdh: [CKK.EC],
   'edwards-key-pair-gen': [CKK.EC_EDWARDS],
   eddsa: [CKK.EC_EDWARDS],
   'rsa-aes-kwp': [CKK.RSA],
@@ -168,12 +170,13 @@ export const ECDSA_MECHANISMS: readonly MechanismRow[] = [
   { ...row(CKM.ECDSA_SHA512, 'ecdsa', [256, 521], F.SIGN), hash: 'sha512' },
 ];
 
-/** HMAC with hashes other than SHA-256, and Ed25519. Numbers and sizes as SoftHSM 2.6.1 lists them. */
+/** HMAC with hashes other than SHA-256, ECDH and Ed25519. Numbers and sizes as SoftHSM 2.6.1 lists them. */
 export const MORE_MECHANISMS: readonly MechanismRow[] = [
   { ...row(CKM.SHA_1_HMAC, 'hmac', [1, 1024], MAC), hash: 'sha1' },
   { ...row(CKM.SHA224_HMAC, 'hmac', [1, 1024], MAC), hash: 'sha224' },
   { ...row(CKM.SHA384_HMAC, 'hmac', [1, 1024], MAC), hash: 'sha384' },
   { ...row(CKM.SHA512_HMAC, 'hmac', [1, 1024], MAC), hash: 'sha512' },
+  row(CKM.ECDH1_DERIVE, 'ecdh', [112, 521], F.DERIVE),
   row(CKM.EC_EDWARDS_KEY_PAIR_GEN, 'edwards-key-pair-gen', [256, 456], F.GENERATE_KEY_PAIR),
   row(CKM.EDDSA, 'eddsa', [256, 456], MAC),
 ];

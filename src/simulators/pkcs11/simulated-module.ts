@@ -2,7 +2,7 @@
  * A complete PKCS#11 module in software. It has the functions of the Cryptoki port, with the return values of PKCS#11
  * v2.40. Do not use it for production keys: its state files contain keys in plaintext. Each C_ function is a few lines
  * here and calls the file that holds its rules. Functions that the port does not have are missing: digests,
- * verification, derivation, multi-part operations and read-only sessions.
+ * verification, multi-part operations and read-only sessions.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -24,6 +24,7 @@ import { FLAG } from './attributes.ts';
 import { CertificateThrottle } from './certificate-throttle.ts';
 import { type CreationContext, checkPair, createFromTemplate, generateSecret, makePair } from './create-key.ts';
 import { CryptoPool } from './crypto-pool.ts';
+import { deriveKey } from './derive-key.ts';
 import { asCryptokiError, type DirectCryptoki, Refusal, refuse } from './direct-cryptoki.ts';
 import { type CryptoInput, checkKeyFits, decryptData, encryptData, signData } from './encrypt-and-sign.ts';
 import { FaultInjector, type FaultPlan } from './faults.ts';
@@ -316,8 +317,18 @@ class Module implements SimulatedModule {
     return this.#quick('C_CopyObject', () => refuse(CKR.FUNCTION_NOT_SUPPORTED));
   }
 
-  C_DeriveKey(): Handle {
-    return this.#quick('C_DeriveKey', () => refuse(CKR.FUNCTION_NOT_SUPPORTED));
+  C_DeriveKey(session: Handle, mechanism: Mechanism, base: Handle, template: readonly Attribute[]): Handle {
+    return this.#quick('C_DeriveKey', (sessions) => {
+      if (!this.#personality.mechanisms.some(({ operation }) => operation === 'ecdh'))
+        refuse(CKR.FUNCTION_NOT_SUPPORTED);
+      const slot = sessions.of(session);
+      this.#mechanism(mechanism.type, CKF_MECHANISM.DERIVE);
+      const key = slot.resolve(base, CKR.KEY_HANDLE_INVALID);
+      if (!has(key, FLAG.DERIVE)) refuse(CKR.KEY_FUNCTION_NOT_PERMITTED);
+      if (!allows(key, mechanism.type)) refuse(CKR.MECHANISM_INVALID);
+      const derived = deriveKey(this.#creation(session, slot), mechanism, key, template);
+      return this.#add(slot, [derived])[0] ?? refuse(CKR.GENERAL_ERROR);
+    });
   }
 
   C_GenerateKey(session: Handle, mechanism: Mechanism, template: readonly Attribute[]): Promise<Handle> {
