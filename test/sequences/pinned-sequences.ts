@@ -53,7 +53,8 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     victim: 'fixed-aes',
     start: 2,
     steps: [STEP_1, 'revert home 2', ...STEPS_2_AND_3],
-    left: 1,
+    // The EC key stays too, because it can no longer sign, and the proof of step 1 is lost.
+    left: 2,
   },
   {
     name: 'a commit is rolled back after a namesake of the old key has got the same successor',
@@ -117,8 +118,8 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     victim: 'aes',
     start: 2,
     steps: [...WEAKER_COPY, 'revert home 3', ...STEPS_2_AND_3],
-    // The AES key goes. The HMAC key stays, because nothing can compare it without the record of its move.
-    left: 1,
+    // The AES key goes. Without the records of the move and of step 1, nothing can compare the other two.
+    left: 2,
   },
   {
     name: 'step 1 is rolled back before a lost copy is moved again',
