@@ -43,8 +43,13 @@ export function destructionsOf({ plan, entries }: Run): Destructions {
 export const isDestroyed = ({ item }: StoredItem, { items }: Destructions): boolean =>
   item.source.kind === 'key' && items.has(item.index);
 
-export const makesCopies = ({ each }: Pick<PlanHead, 'each'>): boolean =>
-  factLines(each, 'copy').length + factLines(each, 'service-copy').length > 0;
+/** A renewal creates no key, and its service accepts only the material that the key has had before. */
+export function makesCopies({ each }: Pick<PlanHead, 'each'>): boolean {
+  const imports = factLines(each, 'service-copy').filter((line) =>
+    each.slice(0, each.indexOf(line) + 1).some(({ effect, device }) => effect === 'create' && device === line.device),
+  );
+  return factLines(each, 'copy').length + imports.length > 0;
+}
 
 /** For the items of a plan that makes copies. A public key needs no comparison. */
 export function isUncompared({ state, item: { source }, verification }: StoredItem): boolean {
