@@ -1,5 +1,6 @@
 /** The gate goes by what a key was seen to do: its paddings, its uses, and a use after step 2. */
 
+import { generateKeyPairSync } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -103,7 +104,8 @@ test.each([
 ])('the copy of a key that was switched off in a lost state directory clears nothing (%s)', async (lines, says) => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.labels('source');
-  await putPair(fixture, 'web', newPair(), true);
+  // An EC key would not be comparable, because the proof of its step 1 is lost.
+  await putPair(fixture, 'web', generateKeyPairSync('rsa', { modulusLength: 2048 }), true);
   fixture.describe(`${lines}\ninputs: { wrapping_bits: 2048 }`);
   await fixture.migrate(0);
   await fixture.retire(0, 1);
