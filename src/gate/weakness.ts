@@ -5,8 +5,8 @@
 
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
-import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import { lostUses, neededUses } from '../keys/idle-uses.ts';
+import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
 
 /** A copy or successor, as its device or a receipt describes it. */

@@ -35,7 +35,7 @@ test('all keys from a YubiHSM become multi-Region keys, have an ARN in the mappi
     '-y',
   );
   expect(renewal.stdout).toMatch(/1 of 1 keys will be imported[\s\S]*: 1 imported/);
-  expect(renewal.stdout).not.toMatch(/will move|Cannot be undone/);
+  expect(renewal.stdout).not.toMatch(/will move|can never be exported|not compared/);
 });
 
 test('the evidence has what people have said, and warns that AWS KMS cannot read the data of a moved key', async () => {

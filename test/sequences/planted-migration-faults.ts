@@ -86,7 +86,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a KEK is retired although its copy in Vault cannot unwrap',
-    replacements: [['gate/weakness.js', 'copy.attributes[use] !== true', 'false']],
+    replacements: [['gate/weakness.js', 'lostUses(uses, copy.attributes)', '[]']],
     sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
     violation: /^loss: payments-kek was [\w ]+, although no copy can (un)?wrap/,
   },
