@@ -53,8 +53,7 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     victim: 'fixed-aes',
     start: 2,
     steps: [STEP_1, 'revert home 2', ...STEPS_2_AND_3],
-    // The EC key stays too, because it can no longer sign, and the proof of step 1 is lost.
-    left: 2,
+    left: 1,
   },
   {
     name: 'a commit is rolled back after a namesake of the old key has got the same successor',
@@ -110,7 +109,8 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     victim: 'aes',
     start: 2,
     steps: [...WEAKER_COPY, 'revert home 2', ...STEPS_2_AND_3],
-    left: 1,
+    // The EC key stays too, because it can no longer sign, and the proof of step 1 is lost.
+    left: 2,
   },
   {
     name: 'such a copy is all that is left, and the state directory has never seen the key encrypt',
