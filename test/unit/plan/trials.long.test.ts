@@ -156,7 +156,8 @@ describe('the trials of a plan', () => {
   });
 
   it('are not needed to say that the target has no EC keys', async () => {
-    const plan = await planBetween(await endsWith(['ec'], {}, { lacks: ['EC_KEY_PAIR_GEN', 'ECDSA_SHA256'] }), TO_HSM);
+    const ends = await endsWith(['ec'], {}, { lacks: ['EC_KEY_PAIR_GEN', 'ECDSA_SHA256', 'ECDH1_DERIVE'] });
+    const plan = await planBetween(ends, TO_HSM);
     expect([decisions(plan).ec, plan.head.trials]).toEqual(['target has no mechanism for EC keys', undefined]);
   });
 
