@@ -8,7 +8,6 @@ import { sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import {
-  isOtherKcv,
   type KeyRecord,
   keyKind,
   type Locator,
@@ -18,6 +17,7 @@ import {
   type Usage,
   usesIn,
 } from '../keys/key-record.ts';
+import { recogniseKey } from '../keys/recognise-key.ts';
 import { hasFixedUses } from '../keys/working-key.ts';
 import type { KeyCause } from '../plan-model/causes.ts';
 import type { PlanDevice } from '../plan-model/model.ts';
@@ -373,8 +373,9 @@ export class KeyEntry {
 
   /** True if the facts cannot be about this key, because another key had its name then. */
   isOther({ kcv, versions }: Pick<KeyView, 'kcv' | 'versions'>): boolean {
-    const [then, now] = [this.versions?.createdAt, versions?.createdAt];
-    return isOtherKcv(this.kcv, kcv) || (then !== undefined && now !== undefined && then !== now);
+    const { locator } = this;
+    const recorded = { locator, kcv: this.kcv, createdAt: this.versions?.createdAt };
+    return recogniseKey(recorded, { locator, kcv, createdAt: versions?.createdAt }) === 'other';
   }
 
   /** True if the key has got a new version since its cut-over, which shows that somebody still looks after it. */
