@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../src/adapters/files/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../src/device/built-in/built-ins.ts';
+import { STATE_KINDS, stateRecord } from '../src/storage/state-records.ts';
 import { checkBorder, GATEWAYS } from './support/repository/core-border.ts';
 import {
   type ArchitectureExceptions,
@@ -81,6 +82,24 @@ describe('the architecture', () => {
   ])('one place %s', (_job, pattern, place) => {
     const others = [...files].filter(([path, text]) => !path.startsWith(place) && pattern.test(text));
     expect(others.map(([path]) => path)).toEqual([]);
+  });
+
+  test('one table names the paths in the state directory', () => {
+    const home = String.raw`(?:[\w#.]*[hH]ome(?:\.path)?|\w+\([\w#.]*[hH]ome\)|\(await openHome\([\w.]+\)\)\.path)`;
+    const joined = String.raw`(?<![.\w])(?:join\(\s*${home},|resolve\(\s*${home},\s*['\x60])|\$\{${home}\}/`;
+    // A variable with another name can hold the state directory, so the names of the records are searched too.
+    const names = STATE_KINDS.map(
+      (kind) =>
+        stateRecord(kind)
+          .path.replace(/^runs\/\*\//, '')
+          .split(/[/*]/)[0],
+    );
+    const named = String.raw`(?<![.\w])join\([^;\n]*['\x60](?:runs|${names.join('|')})['$/]`;
+    // These modules join a name that they have read from a folder of the table, or mean the user's home folder.
+    const allowed = /join\(folderOf\(home\), name\)|join\(home, '\.(?:vault|bao|vault-token)'\)/g;
+    const pattern = new RegExp(`${joined}|${named}`);
+    const builders = [...files].filter(([, text]) => pattern.test(text.replaceAll(allowed, '')));
+    expect(builders.map(([path]) => path)).toEqual(['src/storage/state-records.ts']);
   });
 
   test('no import cycles', () => {

@@ -8,6 +8,7 @@ import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
 import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts';
 import { generateRouteDocs } from './routes.ts';
+import { generateStateDocs } from './state-docs.ts';
 
 const ADAPTERS = await loadAdapters();
 const CATALOGUE = await generateCatalogue();
@@ -19,6 +20,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generatePlaybookDocs(),
     generateMigrationDocs(),
     generateRouteDocs(),
+    generateStateDocs(),
     CATALOGUE,
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),

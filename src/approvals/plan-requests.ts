@@ -3,6 +3,7 @@
  * in the state directory: one folder for each digest, with one file for each request and each signature. No file is
  * ever changed, so no lock is needed. Each reading verifies all signatures again.
  */
+
 import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,13 +11,13 @@ import { isSignatureOf } from '../keys/signing-key.ts';
 import type { PlanApproval } from '../plan-model/model.ts';
 import { openHome } from '../storage/home.ts';
 import { readRegularFile } from '../storage/read-file.ts';
+import { STATE_RECORDS, stateFolder } from '../storage/state-records.ts';
 import { fileError, writeWholeFile } from '../storage/write-file.ts';
 import type { SubmittedSignature } from './signature.ts';
 import { isSignedBy } from './state.ts';
 import { planStatementText, statementSha256 } from './statement.ts';
 
-const FORMAT = 1;
-const FOLDER = 'plan-approvals';
+const FORMAT = STATE_RECORDS['plan-approval'].version;
 
 export interface PlanRequest extends Omit<PlanApproval, 'step'> {
   /** The runs whose journals could not be read when the request was made. They cannot have used it. */
@@ -32,7 +33,7 @@ export interface RequestPlace {
 type Signature = PlanApproval['signatures'][number];
 
 const folderOf = async ({ home, digest }: RequestPlace): Promise<string> =>
-  join((await openHome(home)).path, FOLDER, digest);
+  stateFolder((await openHome(home)).path, 'plan-approval', digest);
 
 async function store(place: RequestPlace, name: string, content: object): Promise<void> {
   const folder = await folderOf(place);

@@ -3,15 +3,17 @@
  * the run's folder. A message is deleted only after the owner has handled it. So if the owner crashes before that, or
  * its disk is full, the message is read again.
  */
+
 import { basename, join } from 'node:path';
 import { checkFormat, openSqlite, type SqliteDatabase, stateError } from '../storage/sqlite.ts';
+import { nameInRun, STATE_RECORDS } from '../storage/state-records.ts';
 import { createPrivateFile, fileError } from '../storage/write-file.ts';
 import type { InboxMessage } from './owned-run.ts';
 import { sharedFile } from './shared-file.ts';
 
-const INBOX_FILE = 'inbox.db';
+const INBOX_FILE = nameInRun('inbox');
 /** Raise it before you add a kind of message, because this version deletes messages that it does not know. */
-const INBOX_FORMAT = 1;
+const INBOX_FORMAT = STATE_RECORDS.inbox.version;
 /** How long to wait while another process posts or reads. */
 const BUSY_TIMEOUT_MS = 5_000;
 const MAX_MESSAGE_CHARACTERS = 65_536;

@@ -1,11 +1,13 @@
 /** The lock of a run. It ensures that only one process of this computer works on the run. */
+
 import { join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { assertLocalDisk } from '../storage/local-disk.ts';
 import { type Lock, lockForRun, lockOwner } from '../storage/lock.ts';
+import { nameInRun } from '../storage/state-records.ts';
 
 /** The lock file in the folder of a run. */
-export const lockIn = (dir: string): string => join(dir, 'lock.db');
+export const lockIn = (dir: string): string => join(dir, nameInRun('run-lock'));
 
 /**
  * Locks the run in the folder `dir`. Rejects with `run-held`, which names the owner, or with `state-network`,

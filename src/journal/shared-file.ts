@@ -1,13 +1,15 @@
 /** Remembers in the folder of a run which database has its journal. */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { nameInRun } from '../storage/state-records.ts';
 import { writeWholeFile } from '../storage/write-file.ts';
 
 /**
  * In the folder of a run whose journal is in a database: the address of the database, and the last process of this
  * computer that owned the run.
  */
-const SHARED_FILE = 'shared.json';
+const SHARED_FILE = nameInRun('run-database');
 
 export interface SharedFile {
   readonly url: string;

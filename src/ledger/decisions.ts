@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto';
 import { type BoundDevice, isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { addTo, groupBy } from '../lists-by-key.ts';
+import { STATE_RECORDS } from '../storage/state-records.ts';
 import { type Content, contentsOfObject, type Seal } from './content-seals.ts';
 import type { Decision } from './entry.ts';
 import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
@@ -17,7 +18,7 @@ import { typesOf } from './leave-types.ts';
 import { ledgerPath, valuesIn, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
-const FORMAT = 1;
+const FORMAT = STATE_RECORDS.decisions.version;
 
 /** A line of the file. `row` and `object` are digests of public names and texts. */
 interface Binding extends Seal {

@@ -2,14 +2,16 @@
  * Remembers which keys a device had when keyferry first read a statement `elsewhere`. The statement also covers keys
  * that appear later, although its author cannot have meant them. So the plan of a destruction names those keys.
  */
+
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, locatorName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { STATE_RECORDS } from '../storage/state-records.ts';
 import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
 import { sharedFolder, versionsOf } from './shared-folder.ts';
 
-const FORMAT = 1;
+const FORMAT = STATE_RECORDS.statement.version;
 
 type Key = Pick<KeyRecord, 'locator' | 'kcv'>;
 

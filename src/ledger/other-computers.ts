@@ -2,6 +2,7 @@
  * Knows what the other computers of a database have found. An objection of one computer stands until a later check has
  * examined the same object, and the same files if the finding can be about files.
  */
+
 import { basename } from 'node:path';
 import { quantity, time } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
@@ -9,6 +10,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
+import { isPerComputer } from '../storage/state-records.ts';
 import { ExaminedFiles } from './examined-files.ts';
 import { type Finding, isCleared } from './findings.ts';
 import type { Ledger } from './ledger.ts';
@@ -98,7 +100,7 @@ export class OtherComputers {
 
   async #read(): Promise<void> {
     this.#index = await readIndex(this.#home);
-    const versions = this.#index.versions.filter(({ name, isReplaced }) => name.startsWith('check-') && !isReplaced);
+    const versions = this.#index.versions.filter(({ name, isReplaced }) => isPerComputer(name) && !isReplaced);
     const known = this.#checks.map(({ version }) => version.digest);
     if (versions.map(({ digest }) => digest).join() === known.join()) return;
 
@@ -117,7 +119,7 @@ export class OtherComputers {
   /** Returns the records that one computer would have if it had done all the work, in the order for the ledger. */
   async records(onError: (error: unknown) => undefined): Promise<readonly StoredRecord[]> {
     const { versions, own } = this.#index;
-    const current = versions.filter(({ name, isReplaced }) => !isReplaced && !name.startsWith('check-'));
+    const current = versions.filter(({ name, isReplaced }) => !isReplaced && !isPerComputer(name));
     const copies = new Set(current.map((version) => copyPath(this.#home, version)));
     const paths = [
       ...(await recordPaths(sharedFolder(this.#home))).filter((path) => copies.has(path)),

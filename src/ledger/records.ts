@@ -17,16 +17,20 @@ import type { Locator } from '../keys/key-record.ts';
 import type { KeyCause } from '../plan-model/causes.ts';
 import { causeOfCheck } from '../plan-model/earlier-causes.ts';
 import type { PairProof } from '../proof/own-public-key.ts';
+import {
+  EXCHANGED_KINDS,
+  type KindIn,
+  ledgerKindOf,
+  STATE_RECORDS,
+  stateFolder,
+  statePath,
+} from '../storage/state-records.ts';
 import { createPrivateFolder, fileError, inBlocks, pathExists, writeWholeFile } from '../storage/write-file.ts';
 import type { Decision, KeyView, NamedDevice } from './entry.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
-const FORMAT = 1;
-const FOLDER = 'ledger';
+const FORMAT = STATE_RECORDS.check.version;
 const KINDS = ['inventory', 'check', 'refusal', 'cut-over'] as const;
-/** decisions.ts, first-reading.ts and usage-record.ts use the same folder, and the same version of the format. */
-const OTHER_KINDS = ['decisions', 'statement', 'usage'] as const;
-const NAME = /^(.+)-[0-9a-f]{16}\.jsonl$/;
 
 const isAmong = (kinds: readonly string[], kind: unknown): boolean => kinds.some((each) => each === kind);
 
@@ -141,11 +145,8 @@ export async function writeRecord(
   );
 }
 
-export const ledgerPath = (
-  home: string,
-  kind: RecordHead['kind'] | (typeof OTHER_KINDS)[number],
-  subject: string,
-): string => join(home, FOLDER, `${kind}-${createHash('sha256').update(subject).digest('hex').slice(0, 16)}.jsonl`);
+export const ledgerPath = (home: string, kind: KindIn<'ledger'>, subject: string): string =>
+  statePath(home, kind, createHash('sha256').update(subject).digest('hex').slice(0, 16));
 
 /** Replaces a file of the ledger in one step. `what` begins the message of an error. */
 export async function writeLines(path: string, what: string, head: object, lines: Iterable<object>): Promise<void> {
@@ -171,11 +172,11 @@ export async function createLedgerFolder(folder: string, what: string): Promise<
 
 /** A name that begins with a dot belongs to an unfinished write, or to the file system. */
 async function filesIn(home: string): Promise<readonly { readonly path: string; readonly kind: string | undefined }[]> {
-  const folder = join(home, FOLDER);
+  const folder = stateFolder(home, 'check');
   const names = (await pathExists(folder)) ? await readdir(folder) : [];
   return names
     .filter((name) => name.endsWith('.jsonl') && !name.startsWith('.'))
-    .map((name) => ({ path: join(folder, name), kind: NAME.exec(name)?.[1] }));
+    .map((name) => ({ path: join(folder, name), kind: ledgerKindOf(name) }));
 }
 
 /** Returns the paths of the records of these kinds. By default, these are all that `readRecord` reads. */
@@ -188,7 +189,7 @@ export async function unknownFiles(home: string): Promise<readonly KeyferryError
   const errors: KeyferryError[] = [];
   for (const { path, kind } of await filesIn(home)) {
     if (isAmong(KINDS, kind)) continue;
-    if (!isAmong(OTHER_KINDS, kind))
+    if (!isAmong(EXCHANGED_KINDS, kind))
       errors.push(new KeyferryError('journal-newer', `${path} is a kind of record that this keyferry does not know`));
     else if (await hasNewerHead(path)) errors.push(newerRecord(path));
   }

@@ -3,15 +3,17 @@
  * computers have put there. A state directory that has never used a database lacks this folder.
  * session/project/exchange-records.ts fills it.
  */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { RecordVersion } from '../journal/shared-work.ts';
+import { isPerComputer, STATE_RECORDS, stateFolder, statePath } from '../storage/state-records.ts';
 import { fileError } from '../storage/write-file.ts';
 
-export const INDEX_FORMAT = 1;
+export const INDEX_FORMAT = STATE_RECORDS['shared-index'].version;
 
 export interface SharedIndex {
   readonly versions: readonly RecordVersion[];
@@ -19,20 +21,20 @@ export interface SharedIndex {
   readonly own: Readonly<Record<string, { readonly digest: string; readonly stamp: string }>>;
 }
 
-export const sharedFolder = (home: string): string => join(home, 'shared');
+export const sharedFolder = (home: string): string => stateFolder(home, 'shared-index');
 export const isShared = (home: string): boolean => existsSync(sharedFolder(home));
-export const indexPath = (home: string): string => join(sharedFolder(home), 'index.json');
+export const indexPath = (home: string): string => statePath(home, 'shared-index');
 
 /** The copies have the layout of a state directory, so records.ts reads them too. */
 export const copyPath = (home: string, { name, digest }: Pick<RecordVersion, 'name' | 'digest'>): string =>
-  join(sharedFolder(home), 'ledger', `${name.slice(0, name.lastIndexOf('-'))}-${digest}.jsonl`);
+  statePath(home, 'shared-copy', `${name.slice(0, name.lastIndexOf('-'))}-${digest}`);
 
 /**
  * True for a check that came along when the state directory was copied. Its computer may still exist and object, so the
  * copy may not take that check back. A state directory that has only moved on its host keeps its checks.
  */
 export function isInheritedCheck(home: string, version: RecordVersion): boolean {
-  if (!version.name.startsWith('check-')) return false;
+  if (!isPerComputer(version.name)) return false;
   return version.host !== hostname() || (existsSync(version.home) && realpathSync(version.home) !== realpathSync(home));
 }
 

@@ -5,16 +5,18 @@
  * The record is one file to which lines are only added, so each key costs one short write. The records of the other
  * computers of a database count too, so no computer can bind a statement to other keys than an earlier one has.
  */
+
 import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { addTo } from '../lists-by-key.ts';
 import { withLock } from '../storage/lock.ts';
+import { STATE_RECORDS } from '../storage/state-records.ts';
 import { fileError, pathExists } from '../storage/write-file.ts';
 import { createLedgerFolder, ledgerPath, valuesIn, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
-const FORMAT = 1;
+const FORMAT = STATE_RECORDS.statement.version;
 const WHAT = 'The record of the statements about trust';
 const LOCK_WAIT_MS = 60_000;
 
@@ -77,7 +79,7 @@ export class TrustRecord {
     const record = new TrustRecord(home);
     await createLedgerFolder(dirname(record.#path), WHAT);
     const lock = {
-      path: record.#path.replace(/\.jsonl$/, '.lock'),
+      path: ledgerPath(home, 'statement-lock', 'trust'),
       waitMs: LOCK_WAIT_MS,
       purpose: 'the record of trust',
     };

@@ -5,15 +5,17 @@
  * Each reading has a position, which is greater than that of all earlier readings. Step 2 records the position of its
  * own reading in the journal, and only what later readings show counts.
  */
+
 import { dirname } from 'node:path';
 import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withLock } from '../storage/lock.ts';
+import { STATE_RECORDS } from '../storage/state-records.ts';
 import type { LoggedStatement } from './entry.ts';
 import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
-const FORMAT = 1;
+const FORMAT = STATE_RECORDS.usage.version;
 const WHAT = 'The record of the audit log';
 const LOCK_WAIT_MS = 60_000;
 
@@ -46,7 +48,11 @@ export async function recordUsage(home: string, device: LogsUse, reported?: Reco
   const serial = await device.serialOfLog();
   const path = ledgerPath(home, 'usage', serial);
   await createLedgerFolder(dirname(path), WHAT);
-  const lock = { path: path.replace(/\.jsonl$/, '.lock'), waitMs: LOCK_WAIT_MS, purpose: 'the record of an audit log' };
+  const lock = {
+    path: ledgerPath(home, 'usage-lock', serial),
+    waitMs: LOCK_WAIT_MS,
+    purpose: 'the record of an audit log',
+  };
   return await withLock(lock, async () => {
     const earlier = merged(await Promise.all((await versionsOf(home, path)).map(readUsage)));
     const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);

@@ -1,7 +1,6 @@
 /**
- * The state directory, `./.keyferry` by default. `runs/` has a folder with the journal, lock and inbox of each run.
- * `targets/` says what running processes use on devices. keyferry refuses a state directory that other users can
- * change, because a run trusts its journal.
+ * The state directory, `./.keyferry` by default. state-records.ts lists what it holds. keyferry refuses a state
+ * directory that other users can change, because a run trusts its journal.
  */
 
 import { existsSync, type Stats, statSync } from 'node:fs';
@@ -12,12 +11,11 @@ import { nearest } from '../schema/nearest.ts';
 import { syncToDisk } from './disk-sync.ts';
 import { assertLocalDisk, type Statfs } from './local-disk.ts';
 import { isRunId, NEW_RUN_ID } from './run-id.ts';
+import { nameInRun, stateFolder } from './state-records.ts';
 import { createPrivateFolder, fileError, pathExists } from './write-file.ts';
 
-const RUNS = 'runs';
-const TARGETS = 'targets';
 /** A folder is a run only if it contains this file. journal/sqlite/new-journal.ts creates the file in one step. */
-const JOURNAL = 'journal.db';
+const JOURNAL = nameInRun('journal');
 /** A process that starts a run has created its journal after this time. */
 const START_MS = 3_600_000;
 
@@ -51,7 +49,7 @@ export async function openHome(path: string, options: HomeOptions = {}): Promise
     const home = await makeHome(resolve(path));
     assertTrustedFolder(home, options.identity);
     await assertLocalDisk(home, options.statfs);
-    const runs = join(home, RUNS);
+    const runs = stateFolder(home, 'journal');
     await makeFolder(runs);
     assertTrustedFolder(runs, options.identity);
     return new HomeFolder(home, runs);
@@ -122,7 +120,7 @@ class HomeFolder implements Home {
   }
 
   async claimsDir(): Promise<string> {
-    const dir = join(this.path, TARGETS);
+    const dir = stateFolder(this.path, 'claim');
     try {
       await makeFolder(dir);
     } catch (error) {

@@ -4,13 +4,16 @@
  * in the same file and PINs are short, so anyone who reads the file can guess them. Every change is on disk before the
  * call returns.
  */
+
 import { createHmac, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Secret } from '../keys/secret.ts';
 import { withLock } from './lock.ts';
+import { STATE_RECORDS, statePath } from './state-records.ts';
 import { fileError, writeWholeFile } from './write-file.ts';
+
+const FORMAT = STATE_RECORDS['refused-pins'].version;
 
 /** trying: a login with this PIN was started, and its result is unknown. refused: the device refused the PIN. */
 export type PinState = 'trying' | 'refused';
@@ -27,7 +30,7 @@ export interface RememberedPin {
 }
 
 interface PinFile {
-  readonly format: 1;
+  readonly format: typeof FORMAT;
   /** The HMAC key in base64. */
   readonly key: string;
   readonly pins: Readonly<Record<string, RememberedPin>>;
@@ -41,8 +44,8 @@ export class RefusedPins {
   readonly #lockPath: string;
 
   constructor(home: string) {
-    this.#path = join(home, 'refused-pins.json');
-    this.#lockPath = join(home, 'refused-pins.lock.db');
+    this.#path = statePath(home, 'refused-pins');
+    this.#lockPath = statePath(home, 'refused-pins-lock');
   }
 
   /** Returns undefined if this PIN was never refused, and has no attempt without an answer. */
@@ -75,7 +78,7 @@ export class RefusedPins {
   async #change(edit: (file: PinFile) => PinFile): Promise<void> {
     const lock = { path: this.#lockPath, waitMs: LOCK_WAIT_MS, purpose: 'the memory of refused PINs' };
     await withLock(lock, async () => {
-      const file = this.#read() ?? { format: 1, key: randomBytes(32).toString('base64'), pins: {} };
+      const file = this.#read() ?? { format: FORMAT, key: randomBytes(32).toString('base64'), pins: {} };
       try {
         await writeWholeFile(this.#path, `${JSON.stringify(edit(file), null, 2)}\n`);
       } catch (error) {
@@ -110,7 +113,7 @@ function parse(text: string): PinFile | undefined {
   try {
     const file = JSON.parse(text) as Partial<PinFile> | null;
     const isOurs =
-      file?.format === 1 && typeof file.key === 'string' && typeof file.pins === 'object' && file.pins !== null;
+      file?.format === FORMAT && typeof file.key === 'string' && typeof file.pins === 'object' && file.pins !== null;
     return isOurs ? (file as PinFile) : undefined;
   } catch {
     return undefined;

@@ -3,14 +3,15 @@
  * written to the state directory, and every key of the test carries it. The mark stays there, so each later test finds
  * the keys that a killed process has left, also if the device shows them only minutes later.
  */
+
 import { createHash } from 'node:crypto';
 import { mkdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { AdapterSpec, BoundDevice } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRef, type Locator, labelText } from '../keys/key-record.ts';
 import { syncToDisk } from '../storage/disk-sync.ts';
 import { tryLock } from '../storage/lock.ts';
+import { stateFolder, statePath } from '../storage/state-records.ts';
 import { fileError, isNoSuchFile, writeWholeFile } from '../storage/write-file.ts';
 import { casesFor } from './cases.ts';
 import { type Case, Fixture, newMark, TEST_LABEL } from './fixture.ts';
@@ -61,19 +62,19 @@ export const isKeyService = (adapter: AdapterSpec, { description }: BoundDevice)
 /** Rejects with `target-held` if another process with this state directory tests the device. */
 export async function testDevice(request: DeviceTestRequest): Promise<DeviceTest> {
   const { home, bound } = request;
-  const folder = join(home, 'device-tests');
-  const path = join(folder, createHash('sha256').update(bound.description.serial).digest('hex').slice(0, 32));
+  const folder = stateFolder(home, 'device-test');
+  const name = createHash('sha256').update(bound.description.serial).digest('hex').slice(0, 32);
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw fileError(error, `The folder ${folder} could not be created`);
   });
   await syncToDisk(home);
-  const lock = tryLock(`${path}.lock`);
+  const lock = tryLock(statePath(home, 'device-test-lock', name));
   if (lock === null)
     throw new KeyferryError('target-held', `Another process is testing ${bound.settings.name}; nothing was changed.`, {
       hint: 'Wait until that test has ended.',
     });
   try {
-    return await runCases(request, await durableMark(`${path}.mark`));
+    return await runCases(request, await durableMark(statePath(home, 'device-test', name)));
   } finally {
     lock.release();
   }

@@ -5,21 +5,7 @@
  */
 import { contentLines, formsBeforeConversion } from '../../encoding/text-form.ts';
 import { signatureBytes } from '../../keys/signing-key.ts';
-import { declaredEncoding, textFrom } from '../../storage/read-file.ts';
-
-/** Decodes the blocks of a long text, and yields it in parts of whole lines. */
-export function* partsOf(blocks: Iterable<Uint8Array>): Iterable<string> {
-  let decoder: InstanceType<typeof TextDecoder> | undefined;
-  let rest = '';
-  for (const block of blocks) {
-    decoder ??= new TextDecoder(declaredEncoding(block));
-    const text = decoder.decode(block, { stream: true });
-    const end = text.lastIndexOf('\n') + 1;
-    if (end > 0) yield rest + text.slice(0, end);
-    rest = end > 0 ? text.slice(end) : rest + text;
-  }
-  yield rest + (decoder?.decode() ?? '');
-}
+import { textFrom } from '../../storage/read-file.ts';
 
 /** Returns a list, a receipt or a question as keyferry wrote it. */
 export const textAsWritten = (bytes: Uint8Array): string => linesAsWritten(textFrom(bytes));

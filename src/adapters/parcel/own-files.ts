@@ -7,54 +7,31 @@
  *   receipts with valid signatures.
  */
 
-import { appendFileSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
 import { onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
-import { blocksOfFile, fileExists } from '../../storage/read-file.ts';
-import { createPrivateFile, fileError } from '../../storage/write-file.ts';
-import { partsOf } from './carried-files.ts';
+import { appendLines, matchingLines } from '../../storage/line-file.ts';
+import { fileExists } from '../../storage/read-file.ts';
+import { statePath } from '../../storage/state-records.ts';
 import type { Ending } from './contents.ts';
-
-async function append(path: string, lines: readonly string[]): Promise<void> {
-  try {
-    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    createPrivateFile(path);
-    // A killed process can leave a part of the last line, so each entry begins with a line end.
-    appendFileSync(path, `\n${lines.join('\n')}\n`);
-  } catch (error) {
-    throw fileError(error, `${path} cannot be written`);
-  }
-}
-
-function* linesIn(path: string, pattern: RegExp): Iterable<RegExpExecArray> {
-  try {
-    for (const part of partsOf(blocksOfFile(path))) yield* part.matchAll(pattern);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
-    throw fileError(error, `${path} cannot be read`);
-  }
-}
 
 export class OwnFiles {
   readonly #path: string;
 
   /** `parcel`: the serial number of the parcel. */
   constructor(home: string, parcel: string) {
-    this.#path = join(home, 'parcels', `${parcel}.txt`);
+    this.#path = statePath(home, 'parcel-files', parcel);
   }
 
   /** Called before the file is written. */
-  add(name: string, sha256: string): Promise<void> {
-    return append(this.#path, [`${sha256}  ${name}`]);
+  add(name: string, sha256: string): void {
+    appendLines(this.#path, [`${sha256}  ${name}`]);
   }
 
   /** Maps the names with this ending to the SHA-256 of their newest content. */
   all(ending: Ending): ReadonlyMap<string, string> {
     const files = new Map<string, string>();
-    for (const [, sha256 = '', name = ''] of linesIn(this.#path, /^([0-9a-f]{64}) {2}(\S+)$/gm))
+    for (const [, sha256 = '', name = ''] of matchingLines(this.#path, /^([0-9a-f]{64}) {2}(\S+)$/gm))
       if (name.endsWith(ending)) files.set(onlyCopy(name), onlyCopy(sha256));
     return files;
   }
@@ -73,7 +50,7 @@ export class KnownFingerprints {
 
   /** `parcel`: the serial number of the parcel. */
   constructor(home: string, parcel: string) {
-    this.#path = join(home, 'parcels', `${parcel}.fingerprints.txt`);
+    this.#path = statePath(home, 'parcel-fingerprints', parcel);
   }
 
   /** False until the first call of `add`, also if that call adds nothing. */
@@ -81,9 +58,9 @@ export class KnownFingerprints {
     return fileExists(this.#path);
   }
 
-  async add(entries: readonly KnownFingerprint[]): Promise<void> {
+  add(entries: readonly KnownFingerprint[]): void {
     const byFile = this.#read();
-    await append(
+    appendLines(
       this.#path,
       entries.map(({ file, sha256, fingerprint: { method, value } }) => `${sha256}  ${file}  ${method} ${value}`),
     );
@@ -98,7 +75,7 @@ export class KnownFingerprints {
   #read(): Map<string, KnownFingerprint[]> {
     if (this.#byFile !== undefined) return this.#byFile;
     const byFile = new Map<string, KnownFingerprint[]>();
-    const rows = linesIn(this.#path, /^([0-9a-f]{64}) {2}(.+) {2}(\S+) ([0-9a-f]{64})$/gm);
+    const rows = matchingLines(this.#path, /^([0-9a-f]{64}) {2}(.+) {2}(\S+) ([0-9a-f]{64})$/gm);
     for (const [, sha256 = '', file = '', name, value = ''] of rows) {
       const method = FINGERPRINT_METHODS.find((each) => each === name);
       if (method !== undefined) addTo(byFile, file, { file, sha256, fingerprint: { method, value } });
@@ -139,14 +116,14 @@ export class SeenAnswers {
   #groups: Map<string, string> | undefined;
 
   constructor(home: string) {
-    this.#path = join(home, 'parcels', 'answers.txt');
+    this.#path = statePath(home, 'parcel-answers');
   }
 
-  async add(answer: SeenAnswer): Promise<void> {
+  add(answer: SeenAnswer): void {
     const { key, parcel, material, holder, at, readAt } = answer;
     if (this.about(key).some((known) => isSameSubject(known, answer) && known.at === at)) return;
     const line = `${at} ${readAt} ${key} ${parcel} ${material} ${holder}`;
-    await append(this.#path, [line]);
+    appendLines(this.#path, [line]);
     keepLine(this.#read(), key, line);
   }
 
@@ -165,7 +142,7 @@ export class SeenAnswers {
   #read(): Map<string, string> {
     if (this.#groups !== undefined) return this.#groups;
     const groups = new Map<string, string>();
-    for (const [line, key = ''] of linesIn(this.#path, ANSWER_LINE)) keepLine(groups, key, line);
+    for (const [line, key = ''] of matchingLines(this.#path, ANSWER_LINE)) keepLine(groups, key, line);
     this.#groups = groups;
     return groups;
   }

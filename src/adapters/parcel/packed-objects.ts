@@ -64,7 +64,7 @@ export class PackedObjects {
   async pack(source: Locator, object: PackedObject): Promise<Packed> {
     const [file, text] = [this.nextFile(source), writeObjectFile(object)];
     const packed = this.#packed(file, sha256Of(text), object, null);
-    if (object.class === 'data' && source.fingerprint !== null) await this.#parcel.remember(packed, source.fingerprint);
+    if (object.class === 'data' && source.fingerprint !== null) this.#parcel.remember(packed, source.fingerprint);
     await this.#parcel.write(file, text);
     addTo(this.#read(false), stemOf(file), packed);
     return packed;

@@ -172,8 +172,8 @@ export class Parcel implements ActingConnection {
   }
 
   /** Records in the state directory that the file holds the key with this fingerprint. */
-  remember({ file, sha256 }: Pick<Packed, 'file' | 'sha256'>, fingerprint: Fingerprint): Promise<void> {
-    return this.#known.add([{ file, sha256, fingerprint }]);
+  remember({ file, sha256 }: Pick<Packed, 'file' | 'sha256'>, fingerprint: Fingerprint): void {
+    this.#known.add([{ file, sha256, fingerprint }]);
   }
 
   /**
@@ -191,7 +191,7 @@ export class Parcel implements ActingConnection {
       const sha256 = written.has(nameOf(2)) ? undefined : written.get(file);
       return sha256 === undefined || fingerprint === null ? [] : [{ file, sha256, fingerprint }];
     });
-    await this.#known.add(entries);
+    this.#known.add(entries);
   }
 
   /** Returns the name of the file for a key. No file with other material has this name, or is listed under it. */
@@ -374,7 +374,7 @@ export class Parcel implements ActingConnection {
       record: recordOf(key, file, this),
       problem: null,
     };
-    if (fingerprint !== null) await this.remember(packed, fingerprint);
+    if (fingerprint !== null) this.remember(packed, fingerprint);
     await this.write(file, text);
     this.index.add(packed);
     return { kind: 'key', device: this.name, locator: packed.record.locator };
@@ -391,7 +391,7 @@ export class Parcel implements ActingConnection {
    * this side.
    */
   async write(file: string, text: string): Promise<void> {
-    await this.#own.add(file, sha256Of(text));
+    this.#own.add(file, sha256Of(text));
     await this.#replace(file, text);
   }
 

@@ -11,6 +11,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
+import { statePath } from '../../storage/state-records.ts';
 import { fileError, pathExists, writeWholeFile } from '../../storage/write-file.ts';
 import { textAsWritten } from './carried-files.ts';
 import { type Contents, KEY_FILE, RECEIPT } from './contents.ts';
@@ -98,7 +99,7 @@ export async function questionIn({ folder }: Parcel): Promise<Question | null> {
 }
 
 /** The state directory remembers the question. Otherwise somebody could bring an old question with its old answers. */
-const memoryOf = ({ home, serial }: Parcel): string => join(home, 'parcels', `${serial}.question.txt`);
+const memoryOf = ({ home, serial }: Parcel): string => statePath(home, 'parcel-question', serial);
 
 export async function ask(parcel: Parcel): Promise<void> {
   const path = memoryOf(parcel);

@@ -87,7 +87,7 @@ function newestAnswer(parcel: Parcel, files: readonly Packed[]): Answered | unde
 const markOf = (text = ''): string => hash('sha256', text, 'base64url').slice(0, 12);
 
 /** Returns a newer answer about the key that this side has read, in any folder. Otherwise it remembers this one. */
-async function newerAnswer(parcel: Parcel, old: KeyRef, { packed, answer }: Answered): Promise<SeenAnswer | undefined> {
+function newerAnswer(parcel: Parcel, old: KeyRef, { packed, answer }: Answered): SeenAnswer | undefined {
   const own: SeenAnswer = {
     key: markOf(locatorName(old.locator)),
     parcel: markOf(parcel.serial),
@@ -107,7 +107,7 @@ async function newerAnswer(parcel: Parcel, old: KeyRef, { packed, answer }: Answ
   const newer = parcel.seenAnswers
     .about(own.key)
     .find((seen) => mayBeAboutCopy(seen) && seen.at > own.at && !wasAskedAfter(seen));
-  if (newer === undefined) await parcel.seenAnswers.add(own);
+  if (newer === undefined) parcel.seenAnswers.add(own);
   return newer;
 }
 
@@ -132,7 +132,7 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
     );
 
   const { packed, answer } = answered;
-  const newer = await newerAnswer(parcel, old, answered);
+  const newer = newerAnswer(parcel, old, answered);
   if (answer.kind === 'denial')
     return denied(
       `the other site could not confirm its copy; ${WAY_AFTER_NO}; ` +

@@ -2,14 +2,14 @@
  * Remembers the notes that a terminal has shown in full, so that later screens of a migration need one row for each.
  * No decision depends on this memory. If it cannot be read or written, the notes are shown in full again.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { statePath } from '../../storage/state-records.ts';
 import { writeWholeFile } from '../../storage/write-file.ts';
 import { displayWidth, escapeControls, truncate } from '../terminal/display-width.ts';
 
-const FILE = 'shown-notes.txt';
 const MAX_REMEMBERED = 200;
 const AS_BEFORE = ' (as before; see --verbose)';
 
@@ -29,7 +29,7 @@ export async function shortenRepeated(
   const long = texts.filter((text) => displayWidth(text) > cells);
   if (long.length === 0 || !existsSync(home)) return texts;
 
-  const path = join(home, FILE);
+  const path = statePath(home, 'shown-notes');
   const digestOf = (text: string): string => createHash('sha256').update(`${migration}\n${text}`).digest('hex');
   const shown = (await readFile(path, 'utf8').catch(() => '')).split('\n').filter(Boolean);
   const added = long.map(digestOf).filter((digest) => !shown.includes(digest));

@@ -4,10 +4,12 @@
  * each device host before it may open anything. The next connection names those without an engine, and the keyferry
  * there ends them before it opens the device (end-device-hosts.ts).
  */
+
 import { randomUUID } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isAlive, type ProcessMark, processIdentityOf } from '../../storage/process-mark.ts';
+import { stateFolder, statePath } from '../../storage/state-records.ts';
 import { createPrivateFolder, fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { RemoteProcess } from './frames.ts';
 
@@ -19,8 +21,7 @@ interface Entry {
   readonly process: RemoteProcess;
 }
 
-/** Earlier releases wrote their entries to a folder with this name. */
-const folderOf = (home: string): string => join(home, 'far-processes');
+const folderOf = (home: string): string => stateFolder(home, 'remote-process');
 
 /**
  * Paths of entries whose connection this process has lost. The engine is alive, and its device host must end even so.
@@ -29,7 +30,7 @@ const lostHere = new Set<string>();
 
 /** Returns the path of the entry. The entry is on disk when this resolves. */
 export async function registerRemoteProcess(home: string, entry: Omit<Entry, 'engine'>): Promise<string> {
-  const path = join(folderOf(home), `${randomUUID()}.json`);
+  const path = statePath(home, 'remote-process', randomUUID());
   try {
     await createPrivateFolder(folderOf(home)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;

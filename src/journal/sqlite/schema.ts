@@ -3,14 +3,15 @@
  * rows are never changed or deleted. The table `items` contains the items of the plan and never changes. The tables
  * `states` and `open_intents` repeat facts from the entries, so that even a run with millions of entries opens quickly.
  */
+import { nameInRun, STATE_RECORDS } from '../../storage/state-records.ts';
 import type { Entry, EntryScope, ItemState } from '../entry.ts';
 
-export const JOURNAL_FILE = 'journal.db';
+export const JOURNAL_FILE = nameInRun('journal');
 /**
  * The name of a journal while it is created. The file is renamed when it is complete, so a crash before that leaves no
  * run.
  */
-export const PARTIAL_FILE = 'journal.db.partial';
+export const PARTIAL_FILE = nameInRun('new-journal');
 
 /** "kfjl" at offset 68 of the file. https://www.sqlite.org/fileformat.html#application_id */
 export const APPLICATION_ID = 0x6b666a6c;
@@ -19,7 +20,7 @@ export const APPLICATION_ID = 0x6b666a6c;
  * keyferry refuses journals with a higher version. Journals of version 1 stay readable, and keep their version until
  * they get an entry that version 1 does not know (see `versionOf`).
  */
-export const SCHEMA_VERSION = 2;
+export const SCHEMA_VERSION: number = STATE_RECORDS.journal.version;
 
 /** The value of the column `item` for entries that belong to no item. The canary has the value -1. */
 const OUTSIDE = -2;

@@ -3,8 +3,8 @@
  * databases are a proof, and so are the objects of two tokens. A tag is only a name: the environment can lead an entry
  * to another token, so each command that opens both needs the proof again.
  */
+
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import type { BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import {
   hasTag,
@@ -17,7 +17,8 @@ import {
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError } from '../../errors/or-error.ts';
 import { readRecord, recordPaths } from '../../ledger/records.ts';
-import { appendLine, linesOf } from '../../storage/line-file.ts';
+import { appendLines, linesOf } from '../../storage/line-file.ts';
+import { statePath } from '../../storage/state-records.ts';
 import type { SessionOptions } from '../caller.ts';
 import { runsIn } from '../project/find-run.ts';
 import { readDevices } from '../project/read-devices.ts';
@@ -25,7 +26,7 @@ import { recordOf } from '../project/read-run.ts';
 import { areTwoDatabases, databaseOf } from './nss-databases.ts';
 
 /** Each line has the tagged serial numbers of two tokens that their objects have told apart. */
-const pairsFile = (home: string): string => join(home, 'distinct-tokens.txt');
+const pairsFile = (home: string): string => statePath(home, 'distinct-tokens');
 
 /** The settings that choose a token. */
 const PLACE = ['module', 'library-parameters', 'token', 'slot', 'manufacturer', 'model'];
@@ -133,6 +134,6 @@ async function firstDoubtful(pairs: readonly Pair[], { home, planned }: Comparis
     if (serials[0] === serials[1] || !(await areTwoTokens(one, other, isKnownPair))) return pair;
     if (!lines.includes(line)) newLines.push(line);
   }
-  for (const line of newLines) appendLine(pairsFile(home), line);
+  for (const line of newLines) appendLines(pairsFile(home), [line]);
   return undefined;
 }

@@ -2,6 +2,7 @@
  * Exchanges the files of the ledger with the database of the journals. Each side gets the versions that it lacks, so
  * the same steps take over local records, finish an interrupted exchange, and refill a database after a restore.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -22,13 +23,13 @@ import {
   sharedFolder,
 } from '../../ledger/shared-folder.ts';
 import { withLock } from '../../storage/lock.ts';
+import { isPerComputer, ledgerKindOf, stateFolder, statePath } from '../../storage/state-records.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 
 const LOCK_WAIT_MS = 120_000;
-const FILE_NAME = /^[a-z-]+-[0-9a-f]{16}\.jsonl$/;
 const NEWLINE = 0x0a;
 
-const addressPath = (home: string): string => join(sharedFolder(home), 'address');
+const addressPath = (home: string): string => statePath(home, 'database-address');
 
 async function addressOf(home: string): Promise<string | undefined> {
   return existsSync(addressPath(home)) ? (await readFile(addressPath(home), 'utf8')).trim() : undefined;
@@ -46,7 +47,7 @@ export async function rememberDatabase(home: string, address: string): Promise<v
 
 /** Rejects with `journal-unreachable` if the database cannot be used. With `waits`, it waits as long as a run does. */
 export async function exchangeRecords(home: string, { waits = false } = {}): Promise<void> {
-  const lock = { path: join(sharedFolder(home), 'exchange.lock'), waitMs: LOCK_WAIT_MS, purpose: 'the shared records' };
+  const lock = { path: statePath(home, 'exchange-lock'), waitMs: LOCK_WAIT_MS, purpose: 'the shared records' };
   const address = await addressOf(home);
   const database = address === undefined ? undefined : new Database(address);
   const exchange = (): Promise<void> =>
@@ -72,11 +73,11 @@ export async function exchangeRecords(home: string, { waits = false } = {}): Pro
 
 /** Maps the name of each file of the ledger to a text that changes when the file is written. */
 async function stampsOf(home: string): Promise<ReadonlyMap<string, string>> {
-  const folder = join(home, 'ledger');
+  const folder = stateFolder(home, 'check');
   const stamps = new Map<string, string>();
   try {
     for (const name of existsSync(folder) ? await readdir(folder) : []) {
-      if (!FILE_NAME.test(name)) continue;
+      if (ledgerKindOf(name) === undefined) continue;
       const { ino, size, ctimeMs } = await stat(join(folder, name));
       stamps.set(name, `${ino} ${size} ${ctimeMs}`);
     }
@@ -92,7 +93,7 @@ const hashOf = (content: Uint8Array): Buffer => createHash('sha256').update(cont
 
 /** Two computers can bring the same check from a copied folder. Each gets a version, and replaces only its own. */
 function digestOf({ name, host, home }: Pick<RecordVersion, 'name' | 'host' | 'home'>, hash: Buffer): string {
-  const origin = name.startsWith('check-') ? [name, host, home] : [name];
+  const origin = isPerComputer(name) ? [name, host, home] : [name];
   return createHash('sha256').update(JSON.stringify(origin)).update(hash).digest('hex').slice(0, 16);
 }
 
@@ -110,7 +111,7 @@ class RecordCopies {
 
   /** The last version of a deleted or damaged file stays in force, as if another computer had written it. */
   async addOwnFiles(): Promise<void> {
-    await mkdir(join(sharedFolder(this.#home), 'ledger'), { recursive: true, mode: 0o700 });
+    await mkdir(stateFolder(this.#home, 'shared-copy'), { recursive: true, mode: 0o700 });
     for (const [name, stamp] of await stampsOf(this.#home)) await this.#addOwnFile(name, stamp);
     await this.#save();
   }
@@ -121,7 +122,7 @@ class RecordCopies {
       this.#own[name] = earlier;
       return;
     }
-    const content = wholeLines(await readFile(join(this.#home, 'ledger', name)));
+    const content = wholeLines(await readFile(stateFolder(this.#home, 'check', name)));
     if (content === null) return;
     const hash = hashOf(content);
     const origin = { name, host: hostname(), home: resolve(this.#home) };
@@ -186,7 +187,7 @@ class RecordCopies {
 }
 
 function requireIntact({ name, digest, host, home }: RecordVersion, content: Uint8Array): Uint8Array {
-  if (FILE_NAME.test(name) && digestOf({ name, host, home }, hashOf(content)) === digest) return content;
+  if (ledgerKindOf(name) !== undefined && digestOf({ name, host, home }, hashOf(content)) === digest) return content;
   throw new KeyferryError('journal-damaged', `The shared record ${digest} from ${host}:${home} is damaged.`, {
     hint: 'Delete its row from the table keyferry.records. Then run a command with --journal on that computer.',
   });

@@ -1,9 +1,11 @@
 /** Finds the folder of the migration for a command that is typed in that folder, or below it. */
+
 import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { orError } from '../../errors/or-error.ts';
 import { type Migration, readMigration } from '../../playbook/migration-file.ts';
+import { stateFolder } from '../../storage/state-records.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import type { SessionOptions } from '../caller.ts';
 import { isMigrationFile, USUAL_MIGRATION } from './read-migration.ts';
@@ -34,8 +36,9 @@ export function findProject(
 /** A command that has only looked for runs leaves an empty state directory. One that cannot be read may have runs. */
 function hasRecords(home: string): boolean {
   try {
+    const runs = stateFolder(home, 'journal');
     return (
-      existsSync(home) && readdirSync(home).some((name) => name !== 'runs' || readdirSync(join(home, name)).length > 0)
+      existsSync(home) && readdirSync(home).some((name) => name !== basename(runs) || readdirSync(runs).length > 0)
     );
   } catch {
     return true;

@@ -1,9 +1,11 @@
 /** Finds the run that an operator means: by its id, by the beginning of its id, or as the latest one. */
+
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { isOver, type RunRecord } from '../../standing/run-record.ts';
 import { openHome } from '../../storage/home.ts';
+import { stateFolder } from '../../storage/state-records.ts';
 import { recordOf } from './read-run.ts';
 
 /** Newest first. */
@@ -39,7 +41,7 @@ function firstStep(home: string, start: string): string {
   const folder = dirname(home);
   if (existsSync(join(folder, 'migration.yaml'))) return `Start the migration with: keyferry ${start}`;
   const above = dirname(folder);
-  return above !== folder && existsSync(join(above, basename(home), 'runs'))
+  return above !== folder && existsSync(stateFolder(join(above, basename(home)), 'journal'))
     ? `Change to ${above}, which has runs.`
     : 'Start one with: keyferry run PLAYBOOK';
 }

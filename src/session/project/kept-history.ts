@@ -1,10 +1,12 @@
 /** Lets the phases of one command share a ledger until this process or another one writes to the state directory. */
+
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sharedFile } from '../../journal/shared-file.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { isShared } from '../../ledger/shared-folder.ts';
 import { openHome } from '../../storage/home.ts';
+import { nameInRun, stateFolder } from '../../storage/state-records.ts';
 
 /** With more keys, each phase needs the memory of the ledger for itself. */
 const MAX_KEYS = 5000;
@@ -45,7 +47,7 @@ async function versionOf(path: string): Promise<string | null> {
     const folder = await home.runDir(run);
     // Other computers write to the database.
     if (sharedFile(folder) !== null) return null;
-    for (const name of ['journal.db', 'journal.db-wal']) {
+    for (const name of [nameInRun('journal'), `${nameInRun('journal')}-wal`]) {
       const stats = statSync(join(folder, name), { throwIfNoEntry: false });
       // A reader creates an empty log.
       if (stats === undefined || stats.size === 0) continue;
@@ -55,7 +57,7 @@ async function versionOf(path: string): Promise<string | null> {
     }
   }
   // A record grows, or another file takes its place.
-  const records = join(home.path, 'ledger');
+  const records = stateFolder(home.path, 'check');
   for (const name of existsSync(records) ? readdirSync(records) : []) {
     const { ino, size, mtimeMs } = statSync(join(records, name));
     marks.push(`${name} ${ino} ${size} ${mtimeMs}`);

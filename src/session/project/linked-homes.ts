@@ -2,13 +2,15 @@
  * A command with `--migration` can use a state directory outside the working folder. It then leaves a link in the
  * working folder, so that later commands without that option find the same runs, and begin no second state directory.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError, orError } from '../../errors/or-error.ts';
 import { isInside } from '../../ledger/moved-manifest.ts';
 import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import { appendLine, linesOf } from '../../storage/line-file.ts';
+import { appendLines, linesOf } from '../../storage/line-file.ts';
+import { stateFolder } from '../../storage/state-records.ts';
 import { requireTrustworthy } from '../../storage/trusted-file.ts';
 import { LINKS_FILE } from './find-project.ts';
 import { unfinishedRuns } from './find-run.ts';
@@ -30,7 +32,7 @@ export function linkHome({ home, devices }: Link): void {
   const line = JSON.stringify({ home: portable(home), devices: portable(devices) });
   orError(() => {
     if (existsSync(LINKS_FILE)) requireTrustworthy(LINKS_FILE, { isSecret: false });
-    if (!linesOf(LINKS_FILE).includes(line)) appendLine(LINKS_FILE, line);
+    if (!linesOf(LINKS_FILE).includes(line)) appendLines(LINKS_FILE, [line]);
   });
 }
 
@@ -39,7 +41,7 @@ function linkIn(line: string): readonly Link[] {
     const { home, devices } = JSON.parse(line) as Partial<Link>;
     return typeof home === 'string' && typeof devices === 'string' && existsSync(home) ? [{ home, devices }] : [];
   } catch {
-    // The last line is empty, and a full disk can cut one off.
+    // A full disk can cut a line off.
     return [];
   }
 }
@@ -89,7 +91,7 @@ const homesOf = (links: readonly Link[]): readonly string[] => [
 /** Creates nothing, unlike `runsIn`. The command itself reports a state directory that cannot be read. */
 function runNamesIn(home: string): readonly string[] {
   try {
-    return readdirSync(join(home, 'runs')).sort();
+    return readdirSync(stateFolder(home, 'journal')).sort();
   } catch {
     return [];
   }

@@ -1,11 +1,12 @@
 /** Finds the state directory and the devices file of a migration that a command names from another folder. */
+
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { operatorError } from '../../errors/or-error.ts';
+import { STATE_KINDS, stateFolder, stateRecord } from '../../storage/state-records.ts';
 import { knowsMigration } from './read-migration.ts';
 
-/** Other files of a state directory, such as locks, show only that a command has opened a device. */
-const HISTORY = ['runs', 'ledger', 'migrations', 'plan-approvals'];
+const HISTORY = STATE_KINDS.filter((kind) => stateRecord(kind).isHistory);
 
 export interface UsualPlaces {
   /** The default of the state directory, which is in the working folder. */
@@ -20,7 +21,8 @@ export const realPath = (path: string): string => (existsSync(path) ? realpathSy
 /** A state directory that cannot be read may have a history. */
 export function hasHistory(home: string): boolean {
   try {
-    return HISTORY.some((name) => existsSync(join(home, name)) && readdirSync(join(home, name)).length > 0);
+    const folders = new Set(HISTORY.map((kind) => stateFolder(home, kind)));
+    return [...folders].some((folder) => existsSync(folder) && readdirSync(folder).length > 0);
   } catch {
     return true;
   }

@@ -20,14 +20,14 @@ import { inputsOf, type Migration, readMigration } from '../../playbook/migratio
 import { STAGES } from '../../playbook/stages.ts';
 import { openHome } from '../../storage/home.ts';
 import { readNamedFile, readRegularFile } from '../../storage/read-file.ts';
+import { STATE_RECORDS, stateFolder, statePath } from '../../storage/state-records.ts';
 import { decodeText, readSource } from '../../storage/text.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 import type { SessionOptions } from '../caller.ts';
 import { loadFileJob } from './file-job.ts';
 import { defaultWaitingDays } from './waiting-days.ts';
 
-const FORMAT = 1;
-const FOLDER = 'migrations';
+const FORMAT = STATE_RECORDS.migration.version;
 export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
@@ -63,8 +63,8 @@ export async function recordMigration(home: string, { file, migration, from }: M
   const record: MigrationRecord = { format: FORMAT, migration, from, file: place, at: Date.now() };
   const name = createHash('sha256').update(place).digest('hex').slice(0, 16);
   try {
-    await mkdir(join(path, FOLDER), { recursive: true, mode: 0o700 });
-    await writeWholeFile(join(path, FOLDER, `${name}.json`), `${JSON.stringify(record)}\n`);
+    await mkdir(stateFolder(path, 'migration'), { recursive: true, mode: 0o700 });
+    await writeWholeFile(statePath(path, 'migration', name), `${JSON.stringify(record)}\n`);
     for (const earlier of await recordedPlaces(home))
       if (earlier.record?.migration === migration && earlier.recordPath !== undefined && !existsSync(earlier.path))
         await rm(earlier.recordPath, { force: true });
@@ -80,7 +80,7 @@ export async function knowsMigration(home: string, file: string): Promise<boolea
 
 /** Newest first. */
 async function recordedPlaces(home: string): Promise<readonly MigrationLocation[]> {
-  const folder = join(realPath(home), FOLDER);
+  const folder = stateFolder(realPath(home), 'migration');
   const names = await (existsSync(folder) ? readdir(folder) : Promise.resolve([])).catch((error: unknown) => {
     throw fileError(error, `${folder} cannot be read`);
   });
@@ -132,7 +132,7 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
     versions.set(path, versionOf(path));
     return path;
   };
-  watch(join(home, FOLDER));
+  watch(stateFolder(home, 'migration'));
   const nearby = [resolve(USUAL_MIGRATION), join(dirname(resolve(home)), USUAL_MIGRATION)].map(watch);
   const places: readonly MigrationLocation[] = [
     ...(given.migrationFile === undefined ? [] : [{ path: resolve(given.migrationFile) }]),

@@ -56,7 +56,7 @@ export const confirmKey = parcelAction({
       throw parcel.fail('capability-missing', `${nameOf(key)} gets no receipt, because no step has compared it.`);
     if (compared !== null && expected?.method === compared.method && !sameFingerprint(expected, compared))
       throw parcel.fail('verification-failed', `${nameOf(key)} gets no receipt, because its file holds another key.`);
-    if (compared !== null && expected === null) await parcel.remember(packed, compared);
+    if (compared !== null && expected === null) parcel.remember(packed, compared);
     return done({ receipt: await writeReceipt(parcel, packed, { device: arrived.locator.serial, examined }) });
   },
   /** After a lost answer, the receipt may be an older one that answers no question. A second one does no harm. */

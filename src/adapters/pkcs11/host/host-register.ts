@@ -4,11 +4,13 @@
  * function has changed it. So before keyferry opens a device, it waits for all hosts without an engine, whichever
  * device they serve. After a time limit it kills them.
  */
+
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { isAlive, type ProcessMark, processIdentityOf } from '../../../storage/process-mark.ts';
+import { stateFolder, statePath } from '../../../storage/state-records.ts';
 import { fileError } from '../../../storage/write-file.ts';
 
 interface HostEntry {
@@ -24,8 +26,8 @@ const NOTICE_MS = 500;
 const KILL_WAIT_MS = 5_000;
 const POLL_MS = 10;
 
-const folderOf = (home: string): string => join(home, 'device-hosts');
-const entryPath = (home: string, pid: number): string => join(folderOf(home), `${pid}.json`);
+const folderOf = (home: string): string => stateFolder(home, 'device-host');
+const entryPath = (home: string, pid: number): string => statePath(home, 'device-host', String(pid));
 
 /** Must be called before the host opens anything. */
 export function registerHost(home: string, pid: number): void {

@@ -7,13 +7,13 @@
  */
 
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { withLock } from '../../../storage/lock.ts';
 import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
+import { statePath } from '../../../storage/state-records.ts';
 import { CKF, CKR, CKU, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError, type Handle, type TokenInfo } from '../module/cryptoki.ts';
 import { demandsLogin, NO_SUCH_LOGIN } from './login-need.ts';
@@ -269,7 +269,7 @@ function loginError(attempt: Subject, code: ErrorCode, what: string, details: Er
 /** The file name is a hash, because a serial number can contain any character. */
 function lockPath(home: string, serial: string): string {
   const name = createHash('sha256').update(serial).digest('hex').slice(0, 16);
-  return join(home, `login-${name}.lock.db`);
+  return statePath(home, 'login-lock', name);
 }
 
 /**

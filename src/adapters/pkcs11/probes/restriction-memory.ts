@@ -3,10 +3,11 @@
  * anything happens. A test with a temporary key cannot show this on every device: some keep an attribute in memory, but
  * not on the token.
  */
-import { join } from 'node:path';
+
 import type { KeyClass } from '../../../keys/key-record.ts';
 import type { RestrictionName } from '../../../keys/restrictions.ts';
-import { appendLine, linesOf } from '../../../storage/line-file.ts';
+import { appendLines, linesOf } from '../../../storage/line-file.ts';
+import { statePath } from '../../../storage/state-records.ts';
 import type { TokenInfo } from '../module/cryptoki.ts';
 
 export class RestrictionMemory {
@@ -17,7 +18,7 @@ export class RestrictionMemory {
 
   /** `home`: absolute path of the state directory. After an update of its firmware, a token counts as a new one. */
   constructor(home: string | undefined, { serial, model, firmware }: TokenInfo) {
-    this.#path = home === undefined ? null : join(home, 'lost-restrictions.txt');
+    this.#path = home === undefined ? null : statePath(home, 'lost-restrictions');
     this.#token = JSON.stringify([serial, model, firmware]);
     this.#lost = new Set(this.#path === null ? [] : linesOf(this.#path));
   }
@@ -31,7 +32,7 @@ export class RestrictionMemory {
     const line = this.#line(keyClass, name);
     if (this.#lost.has(line)) return;
     this.#lost.add(line);
-    if (this.#path !== null) appendLine(this.#path, line);
+    if (this.#path !== null) appendLines(this.#path, [line]);
   }
 
   #line(keyClass: KeyClass, name: RestrictionName): string {
