@@ -42,6 +42,8 @@ export interface Confirmation {
   readonly examined: ExaminedCopy | undefined;
   /** Identifies the material that the receipt is about. It has the salt of the folder. */
   readonly fingerprint: Fingerprint | null;
+  /** When the other site wrote the receipt, by its own clock, in milliseconds since the epoch. */
+  readonly at: number;
   /** When this side asked the question that the receipt answers, in milliseconds since the epoch, or else 0. */
   readonly askedAt: number;
   /** The time of a question that the receipt does not answer. */

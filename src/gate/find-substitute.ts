@@ -404,7 +404,16 @@ async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<
   if (stale !== null) return noSubstitute('unconfirmed', stale);
 
   const reason = `${settings.name} has a receipt for it`;
-  const receipt = { kind: 'receipt', basis: 'receipt', finding: 'confirmed', on: index, reason, examined } as const;
+  const seenAt = Math.max(answer.at, answer.askedAt);
+  const receipt = {
+    kind: 'receipt',
+    basis: 'receipt',
+    finding: 'confirmed',
+    on: index,
+    reason,
+    examined,
+    seenAt,
+  } as const;
   return examined === undefined ? receipt : await withUsesCompared(receipt, examined, search);
 }
 

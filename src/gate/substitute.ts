@@ -66,6 +66,8 @@ export interface FoundReceipt extends FoundKey {
   readonly kind: 'receipt';
   /** Undefined for a receipt of release 0.5.0 or earlier. The search returns one only for the loss of a use. */
   readonly examined: ExaminedCopy | undefined;
+  /** When the other site has seen the copy, in milliseconds since the epoch. */
+  readonly seenAt: number;
 }
 
 export interface NoSubstitute extends Judged {

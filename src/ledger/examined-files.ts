@@ -3,10 +3,10 @@
  * project in different folders, so a file is found by its path, or by its place in the project.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, readSync } from 'node:fs';
-import { hostname } from 'node:os';
+import { existsSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
-import { openRegularFile } from '../storage/read-file.ts';
+import type { FileStates } from '../device/built-in/file-states.ts';
+import { readRegularFile } from '../storage/read-file.ts';
 import type { Ledger } from './ledger.ts';
 
 /** The files that a check has had before it. All paths are absolute. */
@@ -17,42 +17,42 @@ export interface CheckedFiles {
   readonly open: readonly string[];
   /** The migrations and manifests that could not be read. Nobody knows which files they name. */
   readonly unreadable: readonly string[];
-  /** Maps each open file, and each file that a finding names, to a digest of its size and its first bytes. */
+  /** Maps each open file, and each file that a finding names, to its SHA-256 in hex. Unread files are absent. */
   readonly marks: Readonly<Record<string, string | undefined>>;
 }
 
-const MARKED_BYTES = 65_536;
+/** Releases up to 0.6.1 have stored a short digest of the size and of this many bytes. */
+const EARLIER_MARK_BYTES = 65_536;
 
-/** Returns undefined for a file that cannot be read. The gate reports such a file. */
-function markOf(path: string): string | undefined {
-  let file: number | undefined;
+/** Returns undefined unless such a mark covers the whole file. */
+function earlierMarkOf(path: string): string | undefined {
+  const content = readRegularFile(path, EARLIER_MARK_BYTES);
+  if (content.length > EARLIER_MARK_BYTES) return undefined;
+  return createHash('sha256').update(`${content.length} `).update(content).digest('base64url').slice(0, 16);
+}
+
+/** The gate reports a file that cannot be read. */
+async function ifReadable<Value>(read: () => Value | Promise<Value>): Promise<Value | undefined> {
   try {
-    file = openRegularFile(path);
-    const block = Buffer.allocUnsafe(MARKED_BYTES);
-    const length = readSync(file, block);
-    return createHash('sha256')
-      .update(`${fstatSync(file).size} `)
-      .update(block.subarray(0, length))
-      .digest('base64url')
-      .slice(0, 16);
+    return await read();
   } catch {
     return undefined;
-  } finally {
-    if (file !== undefined) closeSync(file);
   }
 }
 
 /** The files that a check of one device examines on this computer. */
 export class ExaminedFiles {
   readonly #ledger: Ledger;
+  readonly #owner: FileStates | undefined;
   readonly #folder: string;
   readonly #listed: Set<string>;
   readonly #unreadable: string[];
-  readonly #missed = new Map<CheckedFiles, string | undefined>();
+  readonly #missed = new Map<CheckedFiles, Promise<string | undefined>>();
 
   constructor(ledger: Ledger, home: string, serial: string) {
     const migrations = ledger.migrationsOf(serial);
     this.#ledger = ledger;
+    this.#owner = ledger.files.adapter?.newOwner('each-time');
     this.#folder = dirname(resolve(migrations[0]?.file ?? home));
     this.#listed = new Set(ledger.files.all().keys());
     this.#unreadable = migrations.flatMap(({ file, problem }) => (problem === undefined ? [] : resolve(file)));
@@ -69,36 +69,48 @@ export class ExaminedFiles {
   }
 
   /** `named` are the files that the findings of this check name. */
-  describe(named: ReadonlySet<string>): CheckedFiles {
+  async describe(named: ReadonlySet<string>): Promise<CheckedFiles> {
     const open = [...this.#listed].filter((path) => this.#ledger.files.placeOf(path) !== 'in-place');
-    return {
-      folder: this.#folder,
-      open,
-      unreadable: this.#unreadable,
-      marks: Object.fromEntries([...open, ...named].map((path) => [path, markOf(path)])),
-    };
+    const marks: Record<string, string | undefined> = {};
+    for (const path of new Set([...open, ...named])) marks[path] = await this.#digestOf(path);
+    return { folder: this.#folder, open, unreadable: this.#unreadable, marks };
   }
 
   /** Returns a file of the other check that is not examined here. `named` is the file that its finding names. */
-  missed(theirs: CheckedFiles, host: string, named: string | undefined): string | undefined {
-    if (named !== undefined && !this.#hasSame(named, theirs, host)) return named;
-    if (!this.#missed.has(theirs)) {
-      const unexamined = theirs.open.find((path) => !this.#hasSame(path, theirs, host));
-      this.#missed.set(theirs, theirs.unreadable[0] ?? unexamined);
-    }
-    return this.#missed.get(theirs);
+  async missed(theirs: CheckedFiles, named: string | undefined): Promise<string | undefined> {
+    if (named !== undefined && !(await this.#hasSame(named, theirs))) return named;
+    const missed = this.#missed.get(theirs) ?? this.#firstMissed(theirs);
+    this.#missed.set(theirs, missed);
+    return await missed;
+  }
+
+  async #firstMissed(theirs: CheckedFiles): Promise<string | undefined> {
+    if (theirs.unreadable.length > 0) return theirs.unreadable[0];
+    for (const path of theirs.open) if (!(await this.#hasSame(path, theirs))) return path;
+    return undefined;
+  }
+
+  async #digestOf(path: string): Promise<string | undefined> {
+    return (await ifReadable(() => this.#owner?.digestOf(path))) ?? undefined;
   }
 
   #placesOf(path: string, { folder }: CheckedFiles): readonly string[] {
     return [path, resolve(this.#folder, relative(folder, path))].filter((place) => this.#listed.has(place));
   }
 
-  /** An application may have written the file only on the other computer. A cut-over keeps the former content. */
-  #hasSame(path: string, theirs: CheckedFiles, host: string): boolean {
+  /**
+   * An application may have written the file only on the other computer, and two computers can have one host name. So
+   * only the whole content shows that two files are equal. A cut-over keeps the former content, and records its digest.
+   */
+  async #hasSame(path: string, theirs: CheckedFiles): Promise<boolean> {
     const mark = theirs.marks[path];
-    return this.#placesOf(path, theirs).some((place) => {
-      if (mark === undefined || (place === path && host === hostname())) return true;
-      return markOf(place) === mark || markOf(`${place}.original`) === mark;
-    });
+    if (mark === undefined) return false;
+    for (const place of this.#placesOf(path, theirs)) {
+      if ((await ifReadable(() => this.#owner?.recordOf(place)))?.original.sha256 === mark) return true;
+      for (const version of [place, `${place}.original`])
+        if ((await this.#digestOf(version)) === mark || (await ifReadable(() => earlierMarkOf(version))) === mark)
+          return true;
+    }
+    return false;
   }
 }

@@ -1,16 +1,18 @@
 /**
  * Knows what the other computers of a database have found. An objection of one computer stands until a later check has
- * examined the same object, and the same files if the finding can be about files.
+ * examined the same object with newer evidence, and the same files if the finding can be about files.
  */
 
 import { basename } from 'node:path';
+import { ASK_AGAIN } from '../device/receipts.ts';
 import { quantity, time } from '../encoding/quantities.ts';
 import { quoted } from '../encoding/shell-word.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
+import type { RecordVersion } from '../journal/shared-work.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { isPerComputer } from '../storage/state-records.ts';
+import { ledgerKindOf, SHARED_ANSWERS } from '../storage/state-records.ts';
 import { ExaminedFiles } from './examined-files.ts';
 import { type Finding, isCleared } from './findings.ts';
 import type { Ledger } from './ledger.ts';
@@ -24,6 +26,8 @@ import {
   type StoredRecord,
 } from './records.ts';
 import {
+  faultSeenAt,
+  isFolder,
   nameOfKey,
   nameOfObject,
   objectionsOf,
@@ -40,6 +44,8 @@ const ABOUT_FILES: readonly Finding[] = ['open-data', 'unread-data', 'unknown-ne
 
 const mayBeAboutFiles = ({ finding, file }: Pick<CheckResult, 'finding' | 'file'>): boolean =>
   file !== undefined || ABOUT_FILES.includes(finding);
+
+const isCheck = (name: string): boolean => ledgerKindOf(name) === 'check';
 
 /** A run destroys many keys in a second, and need not ask the database for each of them. */
 const FRESH_MS = 250;
@@ -100,7 +106,7 @@ export class OtherComputers {
 
   async #read(): Promise<void> {
     this.#index = await readIndex(this.#home);
-    const versions = this.#index.versions.filter(({ name, isReplaced }) => isPerComputer(name) && !isReplaced);
+    const versions = this.#index.versions.filter(({ name, isReplaced }) => isCheck(name) && !isReplaced);
     const known = this.#checks.map(({ version }) => version.digest);
     if (versions.map(({ digest }) => digest).join() === known.join()) return;
 
@@ -119,7 +125,7 @@ export class OtherComputers {
   /** Returns the records that one computer would have if it had done all the work, in the order for the ledger. */
   async records(onError: (error: unknown) => undefined): Promise<readonly StoredRecord[]> {
     const { versions, own } = this.#index;
-    const current = versions.filter(({ name, isReplaced }) => !isReplaced && !isPerComputer(name));
+    const current = versions.filter(({ name, isReplaced }) => !isReplaced && !isCheck(name));
     const copies = new Set(current.map((version) => copyPath(this.#home, version)));
     const paths = [
       ...(await recordPaths(sharedFolder(this.#home))).filter((path) => copies.has(path)),
@@ -149,20 +155,33 @@ export class OtherComputers {
     return { lines: check.lines, head: { ...check.head, notes: [origin, ...notesOf(check.head)] } };
   }
 
-  /** Returns the objections against a key, each with its way on. A check ends those that it can examine itself. */
-  against(key: Locator): readonly Pick<CheckResult, 'finding' | 'reason'>[] {
-    return (this.#objections.get(nameOfKey(key)) ?? []).flatMap((objection) => {
-      const way = this.#whyUnexamined(objection);
-      return way === null ? [] : { finding: objection.finding, reason: reasonOf(objection, way) };
-    });
+  /**
+   * Returns the objections against a key, each with its way on. A check ends those that it can examine itself. `seenAt`
+   * is set if the key's copy was seen earlier, as a receipt says, and not by this check.
+   */
+  async against(key: Locator, seenAt?: number): Promise<readonly Pick<CheckResult, 'finding' | 'reason'>[]> {
+    const standing: Pick<CheckResult, 'finding' | 'reason'>[] = [];
+    for (const objection of this.#objections.get(nameOfKey(key)) ?? []) {
+      const way = await this.#whyStanding(objection, seenAt);
+      if (way !== null) standing.push({ finding: objection.finding, reason: reasonOf(objection, way) });
+    }
+    return standing;
   }
 
-  #whyUnexamined(objection: StandingObjection): string | null {
+  async #whyStanding(objection: StandingObjection, seenAt: number | undefined): Promise<string | null> {
     if (this.#checking === undefined) return 'settle that, and check again';
-    const { check, file } = objection;
-    if (!mayBeAboutFiles(objection) || check.computer === this.#checking.dismissed) return null;
-    const missed = this.#checking.files().missed(check.files, check.version.host, file);
+    const { check, file, finding } = objection;
+    if (check.computer === this.#checking.dismissed) return null;
+    if (seenAt !== undefined && seenAt <= faultSeenAt(finding, check.head, this.#sharesAnswers(check)))
+      return `the receipt here is not newer than that check, so ${ASK_AGAIN}, or check again on that computer`;
+    if (!mayBeAboutFiles(objection)) return null;
+    const missed = await this.#checking.files().missed(check.files, file);
     return missed === undefined ? null : `this check has not examined ${missed}, so check again on that computer`;
+  }
+
+  #sharesAnswers({ version: { host, home } }: SharedCheck): boolean {
+    const isOfComputer = (each: RecordVersion): boolean => each.host === host && each.home === home;
+    return this.#index.versions.some((each) => each.name === SHARED_ANSWERS && !each.isReplaced && isOfComputer(each));
   }
 
   /** `dismissed` is a computer whose objections people set aside. Throws `problem`, or `usage` for an unknown name. */
@@ -190,7 +209,12 @@ export class OtherComputers {
   async endCheck(ledger: Ledger, head: RecordHead, objects: readonly CheckedObject[]) {
     const { serial } = head.device;
     const checks = this.#checksOf(serial);
-    const seen = new Set(this.#objections.size === 0 ? [] : objects.map((object) => nameOfObject(serial, object)));
+    const seen = new Map(
+      this.#objections.size === 0 ? [] : objects.map((object) => [nameOfObject(serial, object), object.result]),
+    );
+    // The gate has compared the time of a receipt only if it has cleared the key. Any other receipt may be an old one.
+    const hasFolder = head.others.some(isFolder);
+    const seenAtOf = (result: CheckResult): number | undefined => (hasFolder && !isCleared(result) ? 0 : undefined);
     const objectionsByCheck = groupBy([...this.#objections.values()].flat(), ({ check }) => check);
     const dismissals = new Set(checks.flatMap(({ review }) => review?.dismissals ?? []));
     const standing: Record<string, readonly number[]> = {};
@@ -203,13 +227,18 @@ export class OtherComputers {
       const missing = valid.filter(({ object }) => !seen.has(object));
       const unseen = await unseenObjects(ledger, check, missing);
       for (const object of unseen.values()) added.set(nameOfObject(serial, object), object);
-      const unexamined = valid.filter((each) => seen.has(each.object) && this.#whyUnexamined(each) !== null);
-      standing[check.version.digest] = [...unseen.keys(), ...unexamined.map(({ line }) => line)];
+      const lines = [...unseen.keys()];
+      for (const objection of valid) {
+        const result = seen.get(objection.object);
+        if (result !== undefined && (await this.#whyStanding(objection, seenAtOf(result))) !== null)
+          lines.push(objection.line);
+      }
+      standing[check.version.digest] = lines;
     }
 
     const aboutFiles = objects.filter(({ result }) => !isCleared(result) && mayBeAboutFiles(result));
     const named = new Set(aboutFiles.flatMap(({ result }) => result.file ?? []));
-    const files = aboutFiles.length === 0 ? undefined : this.#checking?.files().describe(named);
+    const files = aboutFiles.length === 0 ? undefined : await this.#checking?.files().describe(named);
     const review: Review = { standing, files, dismissals: [...dismissals] };
     this.#checking = undefined;
     return {

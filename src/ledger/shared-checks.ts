@@ -6,8 +6,9 @@ import { dirname } from 'node:path';
 import type { RecordVersion } from '../journal/shared-work.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
+import type { NamedDevice } from './entry.ts';
 import type { CheckedFiles } from './examined-files.ts';
-import { isCleared } from './findings.ts';
+import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import { objectName } from './record-facts.ts';
 import { type CheckResult, type ListedObject, type RecordHead, readRecord, type StoredRecord } from './records.ts';
 import { copyPath } from './shared-folder.ts';
@@ -36,6 +37,25 @@ export interface StandingObjection extends Pick<CheckResult, 'finding' | 'reason
   readonly line: number;
   /** The result of `nameOfObject`. */
   readonly object: string;
+}
+
+export const isFolder = ({ adapter }: NamedDevice): boolean => adapter === 'parcel';
+
+/**
+ * Returns the time that a receipt must be newer than to end an objection, or minus infinity if any receipt may end it.
+ * A look at a device has the time of its check. An answer of the other site has its own time, which the folder compares
+ * if the computer shares its answers. Releases up to 0.6.1 do not, so the time of their check stands in.
+ */
+export function faultSeenAt(
+  finding: Finding,
+  { at, others }: Pick<RecordHead, 'at' | 'others'>,
+  sharesAnswers: boolean,
+): number {
+  const isFault = FINDINGS[finding].inRetire === 'fail' && finding !== 'unconfirmed';
+  const isFromDevice = finding !== 'denied' && !others.every(isFolder);
+  // A folder without a file of the key says nothing about its copy.
+  const isFromUnsharedAnswer = finding !== 'only-here' && !sharesAnswers;
+  return isFault && (isFromDevice || isFromUnsharedAnswer) ? at : Number.NEGATIVE_INFINITY;
 }
 
 export const nameOfKey = (key: Locator): string => locatorName(withoutBackupMark(key));

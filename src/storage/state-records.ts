@@ -170,7 +170,7 @@ export const STATE_RECORDS = {
     path: 'parcels/answers.txt',
     holds: 'The times of the receipts and denials that this side has read.',
     format: 'text',
-    shared: 'local',
+    shared: 'per-computer',
     ifCopied: VALID,
     ifLost: 'An older copy of the folder can show a receipt that the other site has taken back. Ask again.',
   },
@@ -302,7 +302,7 @@ export function stateFolder(home: string, kind: StateKind, ...names: readonly st
 /** Returns the name of a record in the folder of its run. */
 export const nameInRun = (kind: KindIn<'runs'>): string => posix.basename(stateRecord(kind).path);
 
-/** The kinds that computers exchange through a database. All of them are files of the ledger. */
+/** The kinds that computers exchange through a database. */
 export const EXCHANGED_KINDS = STATE_KINDS.filter((kind) =>
   ['merged', 'per-computer'].includes(stateRecord(kind).shared),
 );
@@ -310,7 +310,10 @@ export const EXCHANGED_KINDS = STATE_KINDS.filter((kind) =>
 /** Returns the kind in the name of a file of the ledger. A newer release can have kinds that the table lacks. */
 export const ledgerKindOf = (name: string): string | undefined => /^([a-z-]+)-[0-9a-f]{16}\.jsonl$/.exec(name)?.[1];
 
-/** True if each computer has its own version of this file of the ledger. */
+/** A database has only records in the form of the ledger, so the answers of a computer travel under this name. */
+export const SHARED_ANSWERS = 'parcel-answers-0000000000000000.jsonl';
+
+/** True if each computer has its own version of the record with this name. */
 export function isPerComputer(name: string): boolean {
   const kind = EXCHANGED_KINDS.find((each) => each === ledgerKindOf(name));
   return kind !== undefined && stateRecord(kind).shared === 'per-computer';

@@ -7,12 +7,15 @@
  *   receipts with valid signatures.
  */
 
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { appendLines, matchingLines } from '../../storage/line-file.ts';
 import { fileExists } from '../../storage/read-file.ts';
-import { statePath } from '../../storage/state-records.ts';
+import { ledgerKindOf, stateFolder, statePath } from '../../storage/state-records.ts';
+import { fileError } from '../../storage/write-file.ts';
 import type { Ending } from './contents.ts';
 
 export class OwnFiles {
@@ -105,47 +108,67 @@ export const DENIED = 'denied';
 const isSameSubject = (one: SeenAnswer, other: SeenAnswer): boolean =>
   one.parcel === other.parcel && one.material === other.material && one.holder === other.holder;
 
-const ANSWER_LINE = /^\d+ \d+ (\S+) \S+ \S+ \S+$/gm;
+/** The copies from a database have each line in quotation marks. */
+const ANSWER_LINE = /^"?(\d+ \d+ (\S+) \S+ \S+ [^\s"]+)"?$/gm;
 
 /** An object for each answer would take three times the memory, so the lines stay text, in 4,096 groups. */
 const groupOf = (key: string): string => key.slice(0, 2);
 
-/** All parcels of a state directory share this file. */
+/** The answers that this computer has read in any parcel, and those of the other computers of its database. */
 export class SeenAnswers {
-  readonly #path: string;
-  #groups: Map<string, string> | undefined;
+  readonly #home: string;
+  #own: Map<string, string> | undefined;
+  #shared: readonly Map<string, string>[] | undefined;
 
   constructor(home: string) {
-    this.#path = statePath(home, 'parcel-answers');
+    this.#home = home;
   }
 
   add(answer: SeenAnswer): void {
     const { key, parcel, material, holder, at, readAt } = answer;
-    if (this.about(key).some((known) => isSameSubject(known, answer) && known.at === at)) return;
+    if (answersIn(this.#ownGroups(), key).some((known) => isSameSubject(known, answer) && known.at === at)) return;
     const line = `${at} ${readAt} ${key} ${parcel} ${material} ${holder}`;
-    appendLines(this.#path, [line]);
-    keepLine(this.#read(), key, line);
+    appendLines(statePath(this.#home, 'parcel-answers'), [line]);
+    keepLine(this.#ownGroups(), key, line);
   }
 
-  /** Returns the answer that was read last for each subject. */
+  /** Returns the answer that each computer has read last for each subject. */
   about(key: string): readonly SeenAnswer[] {
-    let answers: readonly SeenAnswer[] = [];
-    for (const line of this.#read().get(groupOf(key))?.split('\n') ?? []) {
-      if (!line.includes(key)) continue;
-      const [at, readAt, own, parcel = '', material = '', holder = ''] = line.split(' ');
-      const answer = { key, parcel, material, holder, at: Number(at), readAt: Number(readAt) };
-      if (own === key) answers = [...answers.filter((known) => !isSameSubject(known, answer)), answer];
-    }
-    return answers;
+    this.#shared ??= sharedAnswerFiles(this.#home).map(groupsIn);
+    return [this.#ownGroups(), ...this.#shared].flatMap((groups) => answersIn(groups, key));
   }
 
-  #read(): Map<string, string> {
-    if (this.#groups !== undefined) return this.#groups;
-    const groups = new Map<string, string>();
-    for (const [line, key = ''] of matchingLines(this.#path, ANSWER_LINE)) keepLine(groups, key, line);
-    this.#groups = groups;
-    return groups;
+  #ownGroups(): Map<string, string> {
+    this.#own ??= groupsIn(statePath(this.#home, 'parcel-answers'));
+    return this.#own;
   }
+}
+
+function sharedAnswerFiles(home: string): readonly string[] {
+  const folder = stateFolder(home, 'shared-copy');
+  try {
+    const names = existsSync(folder) ? readdirSync(folder) : [];
+    return names.filter((name) => ledgerKindOf(name) === 'parcel-answers').map((name) => join(folder, name));
+  } catch (error) {
+    throw fileError(error, `${folder} cannot be read`);
+  }
+}
+
+function groupsIn(path: string): Map<string, string> {
+  const groups = new Map<string, string>();
+  for (const [, line = '', key = ''] of matchingLines(path, ANSWER_LINE)) keepLine(groups, key, line);
+  return groups;
+}
+
+function answersIn(groups: ReadonlyMap<string, string>, key: string): readonly SeenAnswer[] {
+  let answers: readonly SeenAnswer[] = [];
+  for (const line of groups.get(groupOf(key))?.split('\n') ?? []) {
+    if (!line.includes(key)) continue;
+    const [at, readAt, own, parcel = '', material = '', holder = ''] = line.split(' ');
+    const answer = { key, parcel, material, holder, at: Number(at), readAt: Number(readAt) };
+    if (own === key) answers = [...answers.filter((known) => !isSameSubject(known, answer)), answer];
+  }
+  return answers;
 }
 
 function keepLine(groups: Map<string, string>, key: string, line: string): void {

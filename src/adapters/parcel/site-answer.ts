@@ -86,7 +86,7 @@ function newestAnswer(parcel: Parcel, files: readonly Packed[]): Answered | unde
 
 const markOf = (text = ''): string => hash('sha256', text, 'base64url').slice(0, 12);
 
-/** Returns a newer answer about the key that this side has read, in any folder. Otherwise it remembers this one. */
+/** Returns a newer answer about the key that any computer has read, in any folder. Otherwise it remembers this one. */
 function newerAnswer(parcel: Parcel, old: KeyRef, { packed, answer }: Answered): SeenAnswer | undefined {
   const own: SeenAnswer = {
     key: markOf(locatorName(old.locator)),
@@ -153,6 +153,7 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
     return denied(`the other site has answered the newest question only for other keys; ${WAY_AFTER_NO}`);
   return {
     isConfirmed: true,
+    at: answer.at,
     examined: answer.examined,
     fingerprint: parcel.fingerprintIn(packed),
     askedAt: asked === null || isUnanswered ? 0 : asked.askedAt,

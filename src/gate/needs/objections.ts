@@ -6,13 +6,13 @@ import type { KeyAtRisk } from '../at-risk.ts';
 /** `retire` takes a key with one of these findings through step 2, on any computer. */
 const AGAINST_DESTRUCTION: readonly Finding[] = ['in-use', 'untried-data'];
 
-export async function objections({ context: { ledger }, question, kind }: KeyAtRisk): Promise<Answer> {
+export async function objections({ context: { ledger }, question, kind, substitute }: KeyAtRisk): Promise<Answer> {
   const { others } = ledger;
   const { locator } = question.record;
   if (others?.problem !== undefined && ledger.isCounted(locator))
     return open('unknown-needs', `another computer may need it (${others.problem.message} ${others.problem.hint})`);
-  const objection = others
-    ?.against(locator)
-    .find(({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding));
+  const objection = (await others?.against(locator, 'seenAt' in substitute ? substitute.seenAt : undefined))?.find(
+    ({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding),
+  );
   return objection === undefined ? notConcerned('no-objection') : open('objected', objection.reason);
 }

@@ -1,13 +1,13 @@
 /**
- * Exchanges the files of the ledger with the database of the journals. Each side gets the versions that it lacks, so
- * the same steps take over local records, finish an interrupted exchange, and refill a database after a restore.
+ * Exchanges the records that state-records.ts marks as shared with the database. Each side gets the versions that it
+ * lacks, so the same steps take over local records, finish an interrupted exchange, and refill a restored database.
  */
 
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Database } from '../../journal/postgres/database.ts';
@@ -22,8 +22,16 @@ import {
   type SharedIndex,
   sharedFolder,
 } from '../../ledger/shared-folder.ts';
+import { linesOf } from '../../storage/line-file.ts';
 import { withLock } from '../../storage/lock.ts';
-import { isPerComputer, ledgerKindOf, stateFolder, statePath } from '../../storage/state-records.ts';
+import {
+  isPerComputer,
+  ledgerKindOf,
+  SHARED_ANSWERS,
+  STATE_RECORDS,
+  stateFolder,
+  statePath,
+} from '../../storage/state-records.ts';
 import { fileError, writeWholeFile } from '../../storage/write-file.ts';
 
 const LOCK_WAIT_MS = 120_000;
@@ -71,14 +79,27 @@ export async function exchangeRecords(home: string, { waits = false } = {}): Pro
   }
 }
 
-/** Maps the name of each file of the ledger to a text that changes when the file is written. */
+const ownPath = (home: string, name: string): string =>
+  name === SHARED_ANSWERS ? statePath(home, 'parcel-answers') : stateFolder(home, 'check', name);
+
+/** Returns a record as the database holds it, or null if it is damaged. Each answer becomes a JSON text. */
+async function ownContent(home: string, name: string): Promise<Buffer | null> {
+  const path = ownPath(home, name);
+  if (name !== SHARED_ANSWERS) return wholeLines(await readFile(path));
+  const values = [{ format: STATE_RECORDS.check.version }, ...linesOf(path)];
+  return Buffer.from(values.map((value) => `${JSON.stringify(value)}\n`).join(''));
+}
+
+/** Maps the name of each exchanged record to a text that changes when the file is written. */
 async function stampsOf(home: string): Promise<ReadonlyMap<string, string>> {
   const folder = stateFolder(home, 'check');
   const stamps = new Map<string, string>();
   try {
-    for (const name of existsSync(folder) ? await readdir(folder) : []) {
+    const names = existsSync(folder) ? await readdir(folder) : [];
+    if (existsSync(ownPath(home, SHARED_ANSWERS))) names.push(SHARED_ANSWERS);
+    for (const name of names) {
       if (ledgerKindOf(name) === undefined) continue;
-      const { ino, size, ctimeMs } = await stat(join(folder, name));
+      const { ino, size, ctimeMs } = await stat(ownPath(home, name));
       stamps.set(name, `${ino} ${size} ${ctimeMs}`);
     }
   } catch (error) {
@@ -122,7 +143,7 @@ class RecordCopies {
       this.#own[name] = earlier;
       return;
     }
-    const content = wholeLines(await readFile(stateFolder(this.#home, 'check', name)));
+    const content = await ownContent(this.#home, name);
     if (content === null) return;
     const hash = hashOf(content);
     const origin = { name, host: hostname(), home: resolve(this.#home) };

@@ -7,6 +7,7 @@ import {
   EXCHANGED_KINDS,
   isPerComputer,
   ledgerKindOf,
+  SHARED_ANSWERS,
   STATE_KINDS,
   stateFolder,
   statePath,
@@ -42,12 +43,12 @@ describe('the catalogue of the state directory', () => {
     expect(path).toBe(expected);
   });
 
-  test('says that computers exchange exactly the files that the exchange finds in the ledger', () => {
+  test('says that computers exchange exactly the files of the ledger, and the answers of other sites', () => {
     const found = STATE_KINDS.filter((kind) => {
       const [folder, name = ''] = stateRecord(kind).path.replace('*', DIGEST).split('/');
       return folder === 'ledger' && ledgerKindOf(name) === kind;
     });
-    expect(found).toEqual(EXCHANGED_KINDS);
+    expect([...found, ledgerKindOf(SHARED_ANSWERS)]).toEqual(EXCHANGED_KINDS);
     expect(found.filter((kind) => isPerComputer(`${kind}-${DIGEST}.jsonl`))).toEqual(['check']);
   });
 });
