@@ -102,6 +102,16 @@ describe('the architecture', () => {
     expect(builders.map(([path]) => path)).toEqual(['src/storage/state-records.ts']);
   });
 
+  test.each([
+    ['names a vendor', /kms|aws|vault|cloudhsm|luna|yubi|pkcs.?11|isKind|description\.adapter/i],
+    ['asks whether a copy is a receipt', /receipt|examined|\.witness|isFoundKey|\.basis/i],
+    ['reads a copy past its description', /recordOfCopy|substitute\.(?:on|record|key|locator)\b|copy\.holder\.device/],
+  ])('no need of the gate %s', (_fault, pattern) => {
+    const needs = [...files].filter(([path]) => path.startsWith('src/gate/needs/'));
+    expect(needs.length).toBeGreaterThan(10);
+    expect(needs.flatMap(([path, text]) => pattern.exec(text)?.map((hit) => `${path}: ${hit}`) ?? [])).toEqual([]);
+  });
+
   test('no import cycles', () => {
     expect(findCycles(files).map((cycle) => cycle.join(' -> '))).toEqual([]);
   });

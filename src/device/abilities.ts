@@ -37,6 +37,8 @@ interface ShowsContents {
    * digest. Absent: nobody knows what else the device holds.
    */
   otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
+  /** Returns the objects that hold the public key of this private key, without reading the whole device. */
+  publicObjectsOf?(key: KeyRef): Promise<readonly KeyRecord[]>;
   /** Returns sentences about what stays behind although the keys move. They block nothing. */
   notes?(): Promise<readonly string[]>;
   /**

@@ -21,6 +21,7 @@ import type { ObjectShape, ValueType } from '../schema/shape.ts';
 import type { Abilities } from './abilities.ts';
 import type { ActionSpec } from './action-spec.ts';
 import type { CertificateBond } from './certificate-owners.ts';
+import type { Conventions } from './conventions.ts';
 import type { RunbookWriter } from './runbook.ts';
 import type { TwinBuilder } from './twin.ts';
 
@@ -493,6 +494,8 @@ export interface AdapterSpec {
   readonly extends?: string;
   /** The contracts that the adapter fulfils. Actions with the right names are no proof of this. */
   readonly provides?: readonly ContractName[];
+  /** How the device treats keys, where it differs from most devices. Default: those of the adapter in `extends`. */
+  readonly conventions?: Conventions;
   readonly summary: string;
   /** Set when keyferry has loaded the adapter from outside. */
   readonly plugIn?: PlugIn;
@@ -541,6 +544,7 @@ export interface DeviceSettings {
   readonly adapter: string;
   readonly extends?: AdapterSpec['extends'];
   readonly provides?: AdapterSpec['provides'];
+  readonly conventions?: AdapterSpec['conventions'];
   readonly driver: string;
   /** Checked against the driver's settings. Paths are absolute. */
   readonly values: Readonly<Record<string, unknown>>;

@@ -3,6 +3,7 @@
  * functions need nothing else.
  */
 import type { DeviceSettings } from './adapter.ts';
+import { type Conventions, changesFormat, type DeviceConventions } from './conventions.ts';
 
 export type DeviceKind = Pick<DeviceSettings, 'adapter' | 'extends'>;
 
@@ -23,14 +24,18 @@ export const canReencryptFiles = (from: DeviceKind, to: DeviceKind): boolean => 
 /** True if keyferry can copy the certificates, public keys and data objects that no key takes along. */
 export const canCopyObjects = (from: DeviceKind, to: DeviceKind): boolean => isToken(from) && isToken(to);
 
-const WITH_OWN_FORMAT: readonly string[] = ['kms', 'vault'];
+/** Records and the receipts of release 0.6 name only the adapter. A test compares this table with the adapters. */
+const RECORDED_CONVENTIONS: Readonly<Record<string, Conventions>> = {
+  cloudhsm: { hasUsers: true },
+  kms: { hasFixedPurpose: true, mayLoseImports: true, ciphertextFormat: 'kms' },
+  vault: { ciphertextFormat: 'vault' },
+};
 
-/** AWS KMS and Vault decrypt with an AES key only their own format of ciphertext. */
+export function recordedConventions(device: DeviceKind): DeviceConventions {
+  const conventions = Object.hasOwn(RECORDED_CONVENTIONS, device.adapter) ? RECORDED_CONVENTIONS[device.adapter] : {};
+  return { ...conventions, ...(isToken(device) && { isToken: true }) };
+}
+
+/** True if an AES key on the device `to` cannot decrypt what it has encrypted on the device `from`. */
 export const readsOnlyOwnFormat = (from: DeviceKind, to: DeviceKind): boolean =>
-  WITH_OWN_FORMAT.includes(to.adapter) && to.adapter !== from.adapter;
-
-/**
- * True if keys arrive on this kind of device without some of their certificates, whatever the operator chooses. AWS KMS
- * stores none, and Vault one chain for a key.
- */
-export const leavesCertificates = ({ adapter }: DeviceKind): boolean => adapter === 'kms' || adapter === 'vault';
+  changesFormat(recordedConventions(from), recordedConventions(to));

@@ -3,6 +3,8 @@ import { dayOf } from '../encoding/quantities.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { KeyRef, Usage } from '../keys/key-record.ts';
 import type { Restrictions } from '../keys/restrictions.ts';
+import type { DeviceConventions } from './conventions.ts';
+import { recordedConventions } from './migration-abilities.ts';
 
 /** All that the gate asks of a copy, as the other site has found it. Nothing here is a judgement. */
 export interface ExaminedCopy {
@@ -25,7 +27,16 @@ export interface ExaminedCopy {
   readonly paddings: readonly string[];
   /** True if a key from elsewhere has the label and id of the copy. */
   readonly hasForeignNamesake: boolean;
+  /** Receipts of release 0.6 lack this field and the following ones. */
+  readonly conventions?: DeviceConventions | undefined;
+  /** The uses of the objects that hold its public key, or null if the device has none. */
+  readonly publicUses?: readonly Usage[] | null | undefined;
+  /** The hash and the usage of a key that has only one. */
+  readonly hash?: string | undefined;
+  readonly usage?: string | undefined;
 }
+
+export const conventionsIn = (copy: ExaminedCopy): DeviceConventions => copy.conventions ?? recordedConventions(copy);
 
 /** A run adds these fields to its calls to a folder. They are no arguments, so that no playbook can leave them out. */
 export interface Examination {

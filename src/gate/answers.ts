@@ -36,6 +36,8 @@ export interface Met {
   readonly proof: Proof;
   /** Only for the uses: those that a playbook has taken from the copy or successor, and the name of the old key. */
   readonly taken?: { readonly key: string; readonly uses: readonly string[] };
+  /** Sentences that a plan or a check shows. They block nothing. */
+  readonly warnings?: readonly string[];
 }
 
 export interface Open {

@@ -4,6 +4,8 @@ import type { Decision } from '../ledger/entry.ts';
 import { FINDINGS } from '../ledger/findings.ts';
 import { materialOf, readIfThere, refOn } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
+import { describe } from './copy/describe.ts';
+import type { CopyDescription } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { findSubstitute, isPretence, pretenceOf, type SubstituteSearch } from './find-substitute.ts';
 import { OldKey } from './old-key.ts';
@@ -42,6 +44,9 @@ export interface KeyAtRisk extends Surroundings {
   readonly search: SubstituteSearch;
   /** The best copy, successor or receipt among what stays, or the reason why there is none. */
   readonly substitute: Substitute;
+  /** Describes that copy or successor. The needs learn about it in no other way. */
+  readonly copy: CopyDescription | undefined;
+  readonly noun: 'copy' | 'successor';
   /** Set if a person has left the key behind, and thereby accepts a substitute that is weak or cannot be compared. */
   readonly decision: Decision | undefined;
 }
@@ -97,7 +102,9 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
   const substitute = await substituteOf(context, question, search);
   // A check reads the list of decisions itself, because the ledger has only those of the last check.
   const decision = kind !== 'check' && isDecidable(substitute) ? old.entry?.decision : undefined;
-  return { what: 'key', kind, question, context, stays, own, old, search, substitute, decision };
+  const copy = substitute.kind === 'none' ? undefined : describe(context, old, substitute);
+  const noun = substitute.kind === 'successor' ? 'successor' : 'copy';
+  return { what: 'key', kind, question, context, stays, own, old, search, substitute, copy, noun, decision };
 }
 
 /** A decision accepts a copy with fewer uses, but not one that is disabled or about to be deleted. */
@@ -146,6 +153,10 @@ export function recordedSubstitute({ old, others }: SubstituteSearch): Substitut
 /** True for a plan that may use no key, and so has not looked at the copy or successor that exists. */
 export const isUnseen = ({ context, question }: KeyAtRisk): boolean =>
   !context.mayUseKeys && question.expected === undefined;
+
+/** True if the certificates and the public key of a pair must have arrived too. A run may bring them after the key. */
+export const asksForParts = ({ question }: KeyAtRisk): boolean =>
+  question.loss === 'device' || (question.isSuccessorRequired === true && question.fresh === undefined);
 
 /** All versions of a key share one successor, which the ledger has under the oldest version. */
 async function replacedOldest({ ledger }: GateContext, key: KeyRecord, own: DeviceIndex): Promise<KeyRecord | null> {

@@ -17,6 +17,7 @@ import {
   requestIn,
   roleOf,
 } from '../device/certificate-files.ts';
+import { conventionsOf } from '../device/conventions.ts';
 import {
   type Certificates,
   certificatesOfKey,
@@ -136,12 +137,13 @@ export class CertificateFolder {
   async unstorableOf(from: BoundDevice, old: Locator, to: BoundDevice, copy: Locator): Promise<Certificates | null> {
     const like = refOn(from, { ...old, fingerprint: null });
     const certificates = await certificatesOfKey(from, like);
-    if (isKind(to.settings, 'kms')) return certificates;
-    const isVault = isKind(to.settings, 'vault');
-    if (!isVault && !isKind(to.settings, 'key-target')) return null;
-    // Vault has room for one chain, and keyferry never replaces it.
-    if (isVault && (await certificatesOfKey(to, refOn(to, copy))).certificates.length > 0) return certificates;
-    const [findings = []] = isVault
+    const room = conventionsOf(to.settings).certificates;
+    if (room === 'none') return certificates;
+    const hasOneChain = room === 'one-chain';
+    if (!hasOneChain && !isKind(to.settings, 'key-target')) return null;
+    // keyferry never replaces a chain.
+    if (hasOneChain && (await certificatesOfKey(to, refOn(to, copy))).certificates.length > 0) return certificates;
+    const [findings = []] = hasOneChain
       ? await to.device.preview('set-certificates', [{ certificates, key: notYet('key') }], null)
       : await to.device.preview('import-certificates', [{ certificates, like }], null);
     return findings.some(isLost) ? certificates : null;

@@ -4,20 +4,31 @@
  */
 import { hash } from 'node:crypto';
 import { type BoundDevice, isKind, notYet } from '../device/adapter.ts';
+import { conventionsOf, RSA_PADDINGS } from '../device/conventions.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
 import { certificatesOfKey, hasPublicKey, withIssuers } from '../device/returned-certificates.ts';
-import { type KeyRecord, type KeyRef, type Locator, usesIn } from '../keys/key-record.ts';
-import { onCode, refOn } from '../proof/material.ts';
+import { fingerprintOf } from '../keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
+import { kmsUsageOf } from '../keys/kms-usage.ts';
+import { onCode, refOn, saltBytes } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
-import { usersOf } from './lost-users.ts';
+import { valueIn } from './copy/description.ts';
+import { StateOnDevice } from './copy/state-on-device.ts';
+import type { DeviceIndex } from './device-index.ts';
 import { isRsaCipher } from './needs/unlisted-data.ts';
-import { RSA_PADDINGS, Samples } from './samples.ts';
+import { publicObjectsOn } from './public-keys.ts';
+import { Samples } from './samples.ts';
 import { hasForeignNamesake } from './shared-names.ts';
+import { PUBLIC_USES } from './weakness.ts';
 
 /** `packed` is the key in the folder. */
 export async function examineCopy(context: GateContext, packed: Locator, copy: KeyRef): Promise<ExaminedCopy> {
-  const holder = context.indexOf(copy.device).bound;
+  const on = context.indexOf(copy.device);
+  const holder = on.bound;
   const record = await holder.device.read(copy, { kcv: false });
+  const conventions = conventionsOf(holder.settings);
+  const { rsaPaddings: _, ...recorded } = conventions;
+  const users = valueIn(await new StateOnDevice(holder, copy, record).users());
   return {
     adapter: holder.description.adapter,
     isSimulated: holder.description.trust === 'simulated',
@@ -25,13 +36,26 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
     restrictions: record.restrictions ?? {},
     unusableState: record.unusableState,
     isExportable: record.exportable,
-    users: await usersOf(holder, copy),
+    users: (await users?.list()) ?? [],
     ...(await certificatesBeside(holder, copy)),
     paddings: await openedPaddings(context, holder, record),
     hasForeignNamesake:
       (await mayShareName(context, copy)) &&
       (await hasForeignNamesake({ old: packed, name: copy.locator, hasArrived: false }, context)),
+    conventions: recorded,
+    publicUses: conventions.isToken && record.class === 'private' ? await publicUsesOf(context, on, copy) : null,
+    ...(conventions.hasFixedPurpose && { hash: record.hmacHash ?? 'unknown', usage: kmsUsageOf(record) ?? 'unknown' }),
   };
+}
+
+/** The run may just have stored the public key, so the list of the gate comes second. */
+async function publicUsesOf(context: GateContext, on: DeviceIndex, copy: KeyRef): Promise<readonly Usage[] | null> {
+  const { device } = on.bound;
+  const objects = (await device.publicObjectsOf?.(copy)) ?? [];
+  if (objects.length > 0) return PUBLIC_USES.filter((use) => objects.some(({ attributes }) => attributes[use]));
+  const { salt } = context.options;
+  const { value } = fingerprintOf('public-key', saltBytes(salt), await device.publicKey(copy));
+  return (await publicObjectsOn(on, salt)).usesOf(value);
 }
 
 type CertificateFacts = Pick<ExaminedCopy, 'certificates' | 'isCertified' | 'refusesCertificates'>;

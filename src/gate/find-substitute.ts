@@ -5,8 +5,8 @@
  */
 
 import { carriesKeys } from '../device/abilities.ts';
-import { type BoundDevice, isKind } from '../device/adapter.ts';
-import { type ExaminedCopy, whyStale } from '../device/receipts.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { whyStale } from '../device/receipts.ts';
 import { sameFingerprint } from '../keys/fingerprint.ts';
 import { neededUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
@@ -25,22 +25,32 @@ import {
   refOn,
 } from '../proof/material.ts';
 import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../proof/own-public-key.ts';
+import type { CopyState } from './copy/description.ts';
+import { InReceipt } from './copy/in-receipt.ts';
+import { StateOnDevice } from './copy/state-on-device.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { lostUsers, usersOf } from './lost-users.ts';
+import { lostUsers } from './lost-users.ts';
 import type { OldKey } from './old-key.ts';
 import { isRotatedAway, rotationOn } from './rotated-successor.ts';
 import {
   type Basis,
   type FoundCopy,
-  type FoundReceipt,
   hasCopy,
   isServiceCopy,
   type NoSubstitute,
   noSubstitute,
-  placeOf,
   type Substitute,
 } from './substitute.ts';
-import { byOrigin, type KeyState, lacking, usesToInherit, waivedLosses, weaknessOf } from './weakness.ts';
+import {
+  byOrigin,
+  essentialUses,
+  lacking,
+  stateOf,
+  usesToInherit,
+  type Weakness,
+  waivedLosses,
+  weaknessOf,
+} from './weakness.ts';
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -87,7 +97,7 @@ const TELLING: readonly Finding[] = [
  * Yields a judgement for each candidate on the other devices. Each judgement costs device calls, so callers should stop
  * as early as they can.
  */
-async function* substitutesFrom(search: SubstituteSearch): AsyncIterable<Substitute> {
+export async function* substitutesFrom(search: SubstituteSearch): AsyncIterable<Substitute> {
   const { old, others } = search;
   for (const index of others)
     for await (const substitute of substitutesOn(index, search)) {
@@ -222,9 +232,8 @@ async function judgeCandidate(
   if (copy === null) return null;
   if (match?.isSame === false || copy === undefined)
     return noSubstitute('other-key', `the key with its name on ${name} has other material`);
-  const users = await usersWithout(search, holder, key);
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
-  const { weakness, waived } = compareUses(old, copy, users, allowed);
+  const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), allowed);
   const same = await sameness(old, { holder, copy, key, match, known: isKnown ? known : undefined });
   const weak = weakness && { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
   // If nothing proves that this key is the copy, consent to its lost uses would not help, so they are not reported.
@@ -232,22 +241,31 @@ async function judgeCandidate(
     return weak === null || weak.lost !== undefined ? same : noSubstitute(weak.finding, weak.reason);
   const isService = known?.kind === 'service-copy';
   const losses = byOrigin(waived, known?.by.differs ?? [], allowedLosses);
-  const substitute = { on: index, locator: copy.locator, record: copy, isService, ...losses, ...same };
+  const substitute = { on: index, locator: copy.locator, record: copy, key, isService, ...losses, ...same };
   if (weak === null) return substitute;
   if (copy.unusableState !== undefined) return noSubstitute(weak.finding, weak.reason);
   if (weak.lost === undefined) return { ...substitute, ...weak, copy: undefined, salt: undefined };
   return { ...substitute, ...weak, unshared: lacksUser(users, allowed) ? key.locator : undefined };
 }
 
-/** Compares the uses, users and restrictions of a copy with those of the old key, wherever that copy was read. */
-function compareUses(old: OldKey, copy: KeyState, users: readonly string[], allowed: readonly string[]) {
-  const uses = neededUses(old.record, old.uses, 'copy');
-  const expected = { uses, restrictions: old.record.restrictions, lostUsers: users };
-  return { weakness: weaknessOf(copy, expected, allowed), waived: waivedLosses(copy, expected, allowed) };
+interface Comparison {
+  readonly weakness: Weakness | null;
+  readonly waived: readonly string[];
+  /** The users who lack the copy. */
+  readonly users: readonly string[];
 }
 
-async function usersWithout(search: SubstituteSearch, holder: BoundDevice, key: KeyRef): Promise<readonly string[]> {
-  return search.ignoresUsers ? [] : await lostUsers(search.old, holder.description, () => usersOf(holder, key));
+/** Compares the uses, users and restrictions of a copy with those of the old key, wherever that copy was read. */
+async function compareUses(search: SubstituteSearch, copy: CopyState, allowed: readonly string[]): Promise<Comparison> {
+  const { old } = search;
+  const [state, users] = [await stateOf(copy), await usersWithout(search, copy)];
+  const uses = neededUses(old.record, old.uses, 'copy');
+  const expected = { uses, restrictions: old.record.restrictions, lostUsers: users };
+  return { weakness: weaknessOf(state, expected, allowed), waived: waivedLosses(state, expected, allowed), users };
+}
+
+async function usersWithout({ old, ignoresUsers }: SubstituteSearch, copy: CopyState): Promise<readonly string[]> {
+  return ignoresUsers ? [] : await lostUsers(old, copy);
 }
 
 const lacksUser = (users: readonly string[], allowed: readonly string[]): boolean =>
@@ -344,20 +362,20 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
     return noSubstitute('lost-successor', `it has other material than the key that run ${known.by.run} replaced`);
   const key = refOn(holder, known.locator, materialOf(known.locator, known.by.salt));
   const successor = await holder.device.read(key, { kcv: false });
-  // On a PKCS#11 device, a successor gets all uses, so it is not usable without the main one. Elsewhere its type
-  // decides its uses, and people can consent to each loss.
-  const isFixed = !isKind(holder.settings, 'pkcs11');
-  const main = old.uses.find((use) => use === 'decrypt') ?? old.uses.find((use) => use === 'sign');
-  const weakness = weaknessOf(successor, { uses: main === undefined || isFixed ? [] : [main] }, known.by.differs);
+  const described = new StateOnDevice(holder, key, successor);
+  // The loss of a further use leaves it the successor, and is reported below.
+  const main = (await essentialUses(old.uses, described)).slice(0, 1);
+  const weakness = weaknessOf(successor, { uses: main }, known.by.differs);
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return noSubstitute('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
-  const users = await usersWithout(search, holder, key);
+  const users = await usersWithout(search, described);
   const uses = usesToInherit(old.record, old.uses, holder);
   const expected = { uses, lostUsers: users, restrictions: search.ignoresUsers ? {} : old.record.restrictions };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
   // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.
   const lack = weaknessOf(successor, { uses, lostUsers: users }, allowed) ?? weaknessOf(successor, expected, allowed);
-  const found = { kind: 'successor', basis: 'recorded-successor', on: index, locator: known.locator } as const;
+  const read = { on: index, locator: known.locator, record: successor, key };
+  const found = { kind: 'successor', basis: 'recorded-successor', ...read } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
   const losses = byOrigin(waivedLosses(successor, expected, allowed), known.by.differs, search.allowedLosses ?? []);
@@ -414,22 +432,13 @@ async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<
     examined,
     seenAt,
   } as const;
-  return examined === undefined ? receipt : await withUsesCompared(receipt, examined, search);
-}
+  if (examined === undefined) return receipt;
 
-async function withUsesCompared(
-  receipt: FoundReceipt,
-  examined: ExaminedCopy,
-  { old, ignoresUsers, allowedLosses = [] }: SubstituteSearch,
-): Promise<Substitute> {
-  const { restrictions, unusableState } = examined;
-  const attributes = Object.fromEntries(examined.uses.map((use) => [use, true]));
-  const users = ignoresUsers ? [] : await lostUsers(old, examined, async () => examined.users);
-  const { weakness, waived } = compareUses(old, { attributes, restrictions, unusableState }, users, allowedLosses);
+  const copy = new InReceipt(index.bound, examined);
+  const { weakness, waived } = await compareUses(search, copy, search.allowedLosses ?? []);
   if (weakness === null) return { ...receipt, waived };
-
-  const reason = `its copy ${placeOf(receipt)} ${weakness.reason}`;
-  return unusableState === undefined
-    ? { ...receipt, ...weakness, waived, reason }
-    : noSubstitute(weakness.finding, reason);
+  const lack = `its copy ${copy.place} ${weakness.reason}`;
+  return examined.unusableState === undefined
+    ? { ...receipt, ...weakness, waived, reason: lack }
+    : noSubstitute(weakness.finding, lack);
 }

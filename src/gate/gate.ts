@@ -9,6 +9,7 @@
  * | answers.ts | what a need can answer |
  * | what-stays.ts | what counts as a proof |
  * | at-risk.ts, substitute.ts, find-substitute.ts | how the gate finds a copy or successor |
+ * | copy/description.ts | what the needs can ask about it |
  * | examine-copy.ts | what a receipt says about a copy at another site |
  * | needs/ | what meets each need |
  *

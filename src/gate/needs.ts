@@ -11,8 +11,8 @@ import { certificates } from './needs/certificates.ts';
 import { escrow } from './needs/escrow.ts';
 import { hmacHash } from './needs/hmac-hash.ts';
 import { keyItself } from './needs/key-itself.ts';
-import { kmsUsage } from './needs/kms-usage.ts';
 import { listedFiles } from './needs/listed-files.ts';
+import { listedUsage } from './needs/listed-usage.ts';
 import { objections } from './needs/objections.ts';
 import { ownName } from './needs/own-name.ts';
 import { readableRecords } from './needs/readable-records.ts';
@@ -79,7 +79,7 @@ export const NEEDS = {
     title: 'the usage in its row',
     blocks: WITH_SUBSTITUTE,
     warns: [],
-    judge: kmsUsage,
+    judge: listedUsage,
   }),
   uses: need({
     title: 'uses, users and restrictions',

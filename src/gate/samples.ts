@@ -5,33 +5,23 @@
 import { createPublicKey, randomBytes } from 'node:crypto';
 import type { KekFacts, SampleRequest, SampleResult, ShownPaddings } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
+import { conventionsOf, RSA_PADDINGS } from '../device/conventions.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyRecord, Usage } from '../keys/key-record.ts';
 import { wrapUnderRsa } from '../keys/test-key.ts';
 import { refOn } from '../proof/material.ts';
-
-export const RSA_PADDINGS: readonly string[] = [
-  'rsa-pkcs1',
-  'rsa-oaep-sha1',
-  'rsa-oaep-sha256',
-  'rsa-oaep-sha384',
-  'rsa-oaep-sha512',
-];
-
-/**
- * No trial can show which paddings a key service lacks, so these come from the references of their calls for
- * decryption. They only add needs, and never meet one.
- */
-const SERVICE_PADDINGS: Readonly<Record<string, readonly string[]>> = {
-  kms: ['rsa-oaep-sha1', 'rsa-oaep-sha256'],
-  vault: ['rsa-pkcs1', 'rsa-oaep-sha256'],
-};
 
 export interface TriedKey {
   readonly holder: BoundDevice;
   /** For a copy that a plan expects, this is the record of its source. */
   readonly record: KeyRecord;
   readonly uses: readonly Usage[];
+}
+
+/** No trial can show which paddings a key service lacks, so these come from its reference. */
+function servicePaddings({ settings }: BoundDevice): readonly string[] | undefined {
+  const { ciphertextFormat, rsaPaddings } = conventionsOf(settings);
+  return ciphertextFormat === undefined ? undefined : rsaPaddings;
 }
 
 const UNTRIED: SampleResult = { state: 'unknown' };
@@ -59,9 +49,9 @@ export class Samples {
 
   /** False only if the old key certainly could not decrypt with this padding. The key itself is not used. */
   async mayHavePadding(old: TriedKey, padding: string): Promise<boolean> {
-    const { device, description } = old.holder;
-    if (device.readSamples !== undefined) return (await this.#withThrowAwayKey(old, padding)).state !== 'refused';
-    const documented = SERVICE_PADDINGS[description.adapter];
+    if (old.holder.device.readSamples !== undefined)
+      return (await this.#withThrowAwayKey(old, padding)).state !== 'refused';
+    const documented = servicePaddings(old.holder);
     if (documented !== undefined) return documented.includes(padding);
     const shown = await this.paddingsOf(old);
     if (shown !== null) return shown.paddings.includes(padding);
@@ -119,8 +109,8 @@ const operationsOf = ({ uses }: TriedKey): SampleRequest['operations'] =>
 
 /** For a device without throw-away keys: the key decrypts random bytes that its public key has encrypted. */
 async function opensItself({ holder, record }: TriedKey, algorithm: string): Promise<SampleResult> {
-  const { device, description } = holder;
-  if (Object.hasOwn(SERVICE_PADDINGS, description.adapter)) return UNTRIED;
+  const { device } = holder;
+  if (servicePaddings(holder) !== undefined) return UNTRIED;
   const key = refOn(holder, { ...record.locator, fingerprint: null });
   try {
     if ((await device.describeKek?.(key))?.opens.includes(algorithm) !== true) return UNTRIED;

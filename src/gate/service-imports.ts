@@ -2,7 +2,8 @@
  * Finds the key service that has imported a key, and the exportable copies from which it could import the key again.
  * Two needs ask for them, so each answer is kept as long as its question lives.
  */
-import { isKind } from '../device/adapter.ts';
+
+import { conventionsOf } from '../device/conventions.ts';
 import { FINDINGS } from '../ledger/findings.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { KeyAtRisk } from './at-risk.ts';
@@ -56,7 +57,7 @@ async function serviceWithCopy({ search, substitute }: KeyAtRisk): Promise<strin
   if (isImportedCopy(substitute)) return substitute.on.bound.settings.name;
   if (!FINDINGS[substitute.finding].mayGo) return undefined;
   for (const index of search.others) {
-    if (index === substitute.on || !isKind(index.bound.settings, 'kms')) continue;
+    if (index === substitute.on || !conventionsOf(index.bound.settings).mayLoseImports) continue;
     const found = await findSubstitute({ ...search, others: [index] });
     // A symmetric key cannot be compared after its import, and neither can a key that has lost its material.
     if (isImportedCopy(found) || found.finding === 'not-comparable' || found.finding === 'lost-use')

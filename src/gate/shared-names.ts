@@ -2,7 +2,8 @@
  * A PKCS#11 device accepts several keys with one label and id, and an application then gets any of them. So a copy is
  * of no use if a key from elsewhere has its name. Keys that share a name on the old device may go on sharing it.
  */
-import { type BoundDevice, isKind } from '../device/adapter.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { conventionsOf } from '../device/conventions.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { GateContext } from './context.ts';
@@ -16,7 +17,7 @@ export interface NameQuestion {
 }
 
 export const canShareName = ({ settings }: BoundDevice, { label, id }: Locator): boolean =>
-  isKind(settings, 'pkcs11') && (label !== '' || id !== '');
+  conventionsOf(settings).isToken === true && (label !== '' || id !== '');
 
 /** True if the new device has a key with this name that is not known to come from the old key or its namesakes. */
 export async function hasForeignNamesake(

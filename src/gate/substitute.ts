@@ -1,8 +1,8 @@
 /** The result of the search for a substitute for an old key: a copy, a successor, a receipt, or none of them. */
 
-import { isKind } from '../device/adapter.ts';
+import { conventionsOf } from '../device/conventions.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
-import type { KeyRecord, Locator, Usage } from '../keys/key-record.ts';
+import type { KeyRecord, KeyRef, Locator, Usage } from '../keys/key-record.ts';
 import type { Finding } from '../ledger/findings.ts';
 import type { DeviceIndex } from './device-index.ts';
 
@@ -33,6 +33,9 @@ interface Found extends Judged {
 interface FoundKey extends Found {
   /** Absent if the basis is `left-to-run` or `receipt`. */
   readonly locator?: Locator;
+  /** The key as it was read just now, and how it was found. Absent where `locator` is absent. */
+  readonly record?: KeyRecord;
+  readonly key?: KeyRef;
   /** The uses, users and restrictions that it lacks with consent. */
   readonly waived?: readonly string[];
   /** The uses that it lacks because the `attributes` of its playbook have switched them off. That is no consent. */
@@ -45,8 +48,6 @@ interface FoundKey extends Found {
 
 export interface FoundCopy extends FoundKey {
   readonly kind: 'copy';
-  /** The copy as it was read just now. Absent in a plan that may use no key. */
-  readonly record?: KeyRecord;
   /** Set if the copy is usable and was compared. Its fingerprint is the one that was compared. */
   readonly copy?: Locator;
   /** The salt of that fingerprint, in hex. */
@@ -98,12 +99,8 @@ export const hasCopyOnHsm = (substitute: Substitute): boolean =>
 export const recordOfCopy = (substitute: Substitute): KeyRecord | undefined =>
   substitute.kind === 'copy' ? substitute.record : undefined;
 
-/** Says where a copy or successor is, for the middle of a sentence. */
-export const placeOf = ({ kind, on }: Pick<FoundSubstitute, 'kind' | 'on'>): string =>
-  kind === 'receipt' ? 'at the other site' : `on ${on.bound.settings.name}`;
-
-/** AWS KMS gives no material out, so a key that it shares with another device was imported. */
+/** Such a service gives no material out, so a key that it shares with another device was imported. */
 export const isImportedCopy = (substitute: Substitute): boolean =>
   substitute.kind === 'copy' &&
-  isKind(substitute.on.bound.settings, 'kms') &&
+  conventionsOf(substitute.on.bound.settings).mayLoseImports === true &&
   substitute.record?.attributes.local === false;

@@ -81,5 +81,5 @@ export function statementBehind(answer: Answer | undefined): string | undefined 
 }
 
 export function warningsIn({ answers }: Verdict): readonly string[] {
-  return Object.values(answers).flatMap((answer) => (answer.state === 'not-concerned' ? (answer.warnings ?? []) : []));
+  return Object.values(answers).flatMap((answer) => (answer.state === 'open' ? [] : (answer.warnings ?? [])));
 }

@@ -3,14 +3,30 @@
  * in a plan is not consent.
  */
 
-import { type BoundDevice, isKind } from '../device/adapter.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { conventionsOf } from '../device/conventions.ts';
 import { usersIn } from '../keys/allowed-losses.ts';
 import { lostUses, neededUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
 import { HIDDEN, namesOf } from '../keys/restrictions.ts';
+import { type CopyState, valueIn } from './copy/description.ts';
 
-/** A copy or successor, as its device or a receipt describes it. */
 export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;
+
+/** A use or a restriction that nobody knows counts as lost. */
+export async function stateOf(copy: CopyState): Promise<KeyState> {
+  const { attributes = {}, unusableState } = valueIn(await copy.uses()) ?? {};
+  return { attributes, unusableState, restrictions: valueIn(await copy.restrictions()) ?? {} };
+}
+
+/**
+ * Returns the uses without which a successor does not do the job of its old key. If the type of the successor has
+ * decided its uses, none is essential, and people can consent to each loss.
+ */
+export async function essentialUses(oldUses: readonly Usage[], successor: CopyState): Promise<readonly Usage[]> {
+  const isChosen = valueIn(await successor.hasChosenUses()) !== false;
+  return isChosen ? oldUses.filter((use) => use === 'decrypt' || use === 'sign') : [];
+}
 
 interface Expected extends Pick<KeyRecord, 'restrictions'> {
   readonly uses: readonly Usage[];
@@ -37,11 +53,11 @@ export function lacking(lost: readonly string[]): string {
   return parts.filter(Boolean).join(', and ');
 }
 
-const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
+export const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
 
 /** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
 export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
-  const ofPublicKey = old.class === 'private' && isKind(settings, 'pkcs11') ? PUBLIC_USES : [];
+  const ofPublicKey = old.class === 'private' && conventionsOf(settings).isToken ? PUBLIC_USES : [];
   return neededUses(old, uses, 'successor').filter((use) => !ofPublicKey.includes(use));
 }
 

@@ -10,6 +10,7 @@ import { type Locator, labelText } from '../keys/key-record.ts';
 import type { Decision } from '../ledger/entry.ts';
 import type { Folder } from '../ledger/folders.ts';
 import type { GateContext } from './context.ts';
+import type { CopyDescription } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';
 import type { Basis, FoundSubstitute } from './substitute.ts';
 
@@ -74,10 +75,11 @@ export class WhatStays {
     return new Proof(basis, `${name} has its ${key}, ${EVIDENCE[basis]}`);
   }
 
-  /** The other site has found `what` on its device, and has signed that. */
-  examined(folder: BoundDevice, what: string): Proof {
-    this.#require(folder);
-    return new Proof('receipt', `the receipt in ${folder.settings.name} shows ${what}`);
+  /** The device of the copy has `what`. Either the gate has just read that, or the other site has signed it. */
+  shownBy({ witness, holder }: Pick<CopyDescription, 'witness' | 'holder'>, what: string): Proof {
+    if (witness === 'device') return this.seen(holder, what);
+    this.#require(holder);
+    return new Proof('receipt', `the receipt in ${holder.settings.name} shows ${what}`);
   }
 
   /** A reader can be on the old device, because the same files keep that key in turn. */

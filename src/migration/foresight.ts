@@ -3,9 +3,9 @@
  * the plan is for one of them.
  */
 
-import { type BoundDevice, isKind } from '../device/adapter.ts';
+import { recordedConventions } from '../device/migration-abilities.ts';
+import { willLackPadding } from '../gate/copy/forecast.ts';
 import { isRsaCipher } from '../gate/needs/unlisted-data.ts';
-import { RSA_PADDINGS } from '../gate/samples.ts';
 import { isHashGuessed } from '../keys/hmac-hash.ts';
 import { locatorName, shownName, usesIn } from '../keys/key-record.ts';
 import { viewOf } from '../ledger/entry.ts';
@@ -31,7 +31,8 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
   for (const object of recordedObjects(ledger, placesIn(ledger), migration)) if (object.hasArrived) yield object;
   const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (needsTrustStatement(kind) ? key : [])));
   const losesPadding =
-    migration.choices.escrow === undefined && survey.targets.every((to) => lacksPadding(survey.source, to));
+    migration.choices.escrow === undefined && survey.targets.every((to) => willLackPadding(survey.source, to));
+  const { hasFixedPurpose = false } = recordedConventions(migration.to);
   for (const surveyed of survey.keys) {
     const { record } = surveyed;
     const fate = fateOf(surveyed);
@@ -45,20 +46,8 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
       isCertified: survey.certificates.has(locatorName(record.locator)),
       isTrustAnchor: anchors.has(record),
       lacksPadding: losesPadding && isRsaCipher(record.type, usesIn(record.attributes)),
-      lacksHash: migration.to.adapter === 'kms' && isHashGuessed(record, fate, hashes),
+      lacksHash: hasFixedPurpose && isHashGuessed(record, fate, hashes),
     };
     yield { name, label: shownName(record), hasArrived: false, objection: ONLY_HERE, key };
   }
-}
-
-/** This is only a forecast from the lists of the devices. The gate tries each padding. */
-function lacksPadding(from: BoundDevice, to: BoundDevice): boolean {
-  if (!isKind(to.settings, 'pkcs11')) return ![from.description.adapter, 'yubihsm'].includes(to.description.adapter);
-  return listedPaddings(from).some((padding) => !listedPaddings(to).includes(padding));
-}
-
-function listedPaddings({ settings, description: { adapter, capabilities } }: BoundDevice): readonly string[] {
-  if (!isKind(settings, 'pkcs11')) return RSA_PADDINGS;
-  const isFipsCluster = adapter === 'cloudhsm' && capabilities.onlyDecryptsTripleDes === true;
-  return RSA_PADDINGS.filter((name) => (name === 'rsa-pkcs1' ? !isFipsCluster : capabilities.unwrap.includes(name)));
 }

@@ -1,6 +1,5 @@
 /** Runs the stages that the operator has confirmed, one after the other. */
 import { mkdir } from 'node:fs/promises';
-import { leavesCertificates } from '../device/migration-abilities.ts';
 import type { Task } from '../standing/tasks.ts';
 import { fileError } from '../storage/write-file.ts';
 import type { RunResult } from '../workflows/engine.ts';
@@ -46,7 +45,8 @@ export async function runStages(
 
 /** `open` are the objects of this wave that a check still needs. Returns true if another check may find fewer. */
 export async function keepCertificates(work: OpenMigration, open: readonly CheckedObject[]): Promise<boolean> {
-  if (givenInputs(work).without_certificates !== 'true' && !leavesCertificates(work.to)) return false;
+  if (givenInputs(work).without_certificates !== 'true' && work.to.conventions?.certificates === undefined)
+    return false;
   const keys = open.flatMap((each) => {
     const { finding, copy } = each.result;
     return 'key' in each && finding === 'lost-certificate' && copy !== undefined ? { key: each.key, copy } : [];

@@ -232,12 +232,13 @@ function readDevice(
   // Paths on another host are checked there.
   const { path: _, ...withoutPaths } = check;
   const values = checkShape(settings, shape, remote === undefined ? check : withoutPaths);
-  const { provides } = adapter;
+  const { provides, conventions = adapters[adapter.extends ?? '']?.conventions } = adapter;
   const found = {
     name,
     adapter: adapterName,
     extends: adapter.extends,
     ...(provides && { provides }),
+    ...(conventions && { conventions }),
     driver,
     values: asRecord(values),
   };

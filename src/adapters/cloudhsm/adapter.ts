@@ -15,6 +15,7 @@ export const cloudhsm: Adapter = {
   extends: 'pkcs11',
   summary: 'AWS CloudHSM (PKCS#11, Client SDK 5)',
   provides: ['key-source', 'key-target', 'key-holder', 'key-store', 'key-generator', 'kek-holder'],
+  conventions: { hasUsers: true, refusesPkcs1InFipsMode: true },
   drivers: {
     pkcs11: {
       settings: { ...NATIVE_DRIVER, fields: { ...NATIVE_DRIVER.fields, ...NATIVE_ADMIN_FIELDS } },

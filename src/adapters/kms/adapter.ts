@@ -10,6 +10,14 @@ export const kms: Adapter = {
   name: 'kms',
   summary: 'AWS KMS, imported key material and successors (AWS SDK)',
   provides: ['key-holder', 'key-store', 'key-generator', 'kek-holder'],
+  conventions: {
+    hasFixedPurpose: true,
+    mayLoseImports: true,
+    ciphertextFormat: 'kms',
+    // https://docs.aws.amazon.com/kms/latest/APIReference/API_Decrypt.html
+    rsaPaddings: ['rsa-oaep-sha1', 'rsa-oaep-sha256'],
+    certificates: 'none',
+  },
   drivers: {
     aws: {
       settings: AWS_SETTINGS,

@@ -70,6 +70,8 @@ export function parseAnswer(text: string): Receipt | Denial | null {
 const LISTS = ['uses', 'users', 'certificates', 'paddings'] as const;
 const FLAGS = ['isSimulated', 'isExportable', 'isCertified', 'refusesCertificates', 'hasForeignNamesake'] as const;
 
+const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every((each) => typeof each === 'string');
+
 /** A missing field must not pass for "false". A later release may add fields. */
 function parseCopy(json: string): ExaminedCopy | null {
   let copy: ExaminedCopy;
@@ -80,7 +82,8 @@ function parseCopy(json: string): ExaminedCopy | null {
   }
   const isComplete =
     typeof copy.adapter === 'string' &&
-    LISTS.every((name) => Array.isArray(copy[name]) && copy[name].every((each) => typeof each === 'string')) &&
+    LISTS.every((name) => isTexts(copy[name])) &&
+    isTexts(copy.publicUses ?? []) &&
     FLAGS.every((name) => typeof copy[name] === 'boolean');
   return isComplete ? copy : null;
 }

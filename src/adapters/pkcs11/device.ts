@@ -65,7 +65,7 @@ import { locate } from './objects/locate.ts';
 import { parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
 import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';
-import { spkiOf } from './objects/public-half.ts';
+import { publicObjectsOf, spkiOf } from './objects/public-half.ts';
 import { countObjectFiles } from './objects/softhsm-files.ts';
 import { keepsFailing } from './objects/template.ts';
 import { hasUnnamed, isUnfinished } from './objects/unfinished.ts';
@@ -386,6 +386,16 @@ export class Pkcs11Device
 
   async hasUnnamed(): Promise<boolean> {
     return await this.#token.guard('reading', 'look for empty objects', () => hasUnnamed(this.#token));
+  }
+
+  async publicObjectsOf(key: KeyRef): Promise<readonly KeyRecord[]> {
+    const token = this.#token;
+    return await this.#withKey('read', key, async (facts) => {
+      const handles = await publicObjectsOf(token, await spkiOf(token, facts));
+      return await Promise.all(
+        handles.map(async (each) => recordOf(token, await token.facts(each, 'public'), null, null)),
+      );
+    });
   }
 
   async publicKey(key: KeyRef): Promise<Uint8Array> {

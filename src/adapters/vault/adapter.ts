@@ -13,6 +13,11 @@ export const vaultWith = (drivers: Readonly<Record<string, StoreDriver<Transit>>
   defineAdapter({
     name: 'vault',
     summary: 'The transit engine of HashiCorp Vault or OpenBao',
+    conventions: {
+      ciphertextFormat: 'vault',
+      rsaPaddings: ['rsa-pkcs1', 'rsa-oaep-sha256'],
+      certificates: 'one-chain',
+    },
     drivers,
     dataKeys,
     source,

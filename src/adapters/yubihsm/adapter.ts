@@ -3,6 +3,7 @@
  * when a device is opened.
  */
 import type { Adapter } from '../../device/adapter.ts';
+import { RSA_PADDINGS } from '../../device/conventions.ts';
 import { YUBIHSM_ACTION_SPECS } from './actions/actions.ts';
 import { CONNECTOR_SETTINGS } from './settings.ts';
 
@@ -10,6 +11,7 @@ export const yubihsm: Adapter = {
   name: 'yubihsm',
   summary: 'YubiHSM 2 (connector)',
   provides: ['kek-holder', 'key-source', 'key-target', 'key-holder', 'key-store', 'key-generator'],
+  conventions: { rsaPaddings: RSA_PADDINGS },
   drivers: {
     connector: {
       settings: CONNECTOR_SETTINGS,

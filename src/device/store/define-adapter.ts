@@ -4,6 +4,7 @@ import type { Secret } from '../../keys/secret.ts';
 import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
 import { traced } from '../../storage/trace.ts';
 import type { Adapter, Driver, KeyDevice } from '../adapter.ts';
+import type { Conventions } from '../conventions.ts';
 import { specsOf, tableOf } from '../kit/action.ts';
 import { sourceCompanions } from '../kit/companions.ts';
 import { deviceOver, methodsOf } from '../kit/device-methods.ts';
@@ -66,6 +67,8 @@ export interface AdapterDefinition<Store extends KeyStore> {
   /** The name under which devices files and playbooks know the adapter. */
   readonly name: string;
   readonly summary: string;
+  /** Set if the device treats keys in another way than most devices, such as with a format of its own. */
+  readonly conventions?: Conventions;
   readonly drivers: Readonly<Record<string, StoreDriver<Store>>>;
   /** Set if the device can hand out wrapped keys. It then fulfils the contract `key-source`. */
   readonly source?: KeySource<Store>;
@@ -157,6 +160,7 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
     ],
     name,
     summary,
+    ...(definition.conventions && { conventions: definition.conventions }),
     drivers: Object.fromEntries(drivers),
     actions: specsOf(actions),
   };

@@ -1,8 +1,9 @@
 /** A backup needs the key pair that opens it, and each of its files. */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
-import type { KeyAtRisk } from '../at-risk.ts';
+import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { valueIn } from '../copy/description.ts';
 import { pairNeeds } from '../folder-pairs.ts';
-import { hasCopy, hasCopyOnHsm, recordOfCopy, type Substitute } from '../substitute.ts';
+import { hasCopy, hasCopyOnHsm } from '../substitute.ts';
 
 export async function backups(key: KeyAtRisk): Promise<Answer> {
   const pair = await asOpeningPair(key);
@@ -10,20 +11,21 @@ export async function backups(key: KeyAtRisk): Promise<Answer> {
 }
 
 /** A public key holds no secret, but programs find the pair of a backup by it. */
-async function asOpeningPair({ context, stays, own, substitute, question }: KeyAtRisk): Promise<Answer> {
+async function asOpeningPair(key: KeyAtRisk): Promise<Answer> {
+  const { context, stays, own, substitute, question } = key;
   const { record } = question;
   if (record.class === 'secret') return notConcerned('no-backup');
   // A copy can open a backup only if it can unwrap. Consent to the loss of that use does not change this.
-  if (hasCopy(substitute) && canUnwrap(substitute)) return met(stays.substitute(substitute));
+  if (hasCopy(substitute) && (await canUnwrap(key))) return met(stays.substitute(substitute));
   const wantsWarnings = record.class === 'private' ? question.wantsWarnings : undefined;
   const { backup, warnings } = await pairNeeds(own.bound, record, { ...context.options, wantsWarnings });
   if (backup !== null) return open('opens-backup', backup);
   return { ...notConcerned('no-backup'), warnings };
 }
 
-function canUnwrap(substitute: Substitute): boolean {
-  if (substitute.kind === 'receipt') return substitute.examined?.uses.includes('unwrap') === true;
-  return recordOfCopy(substitute)?.attributes.unwrap !== false;
+async function canUnwrap(key: KeyAtRisk): Promise<boolean> {
+  // The run of such a plan asks again.
+  return isUnseen(key) || (key.copy !== undefined && valueIn(await key.copy.uses())?.attributes.unwrap === true);
 }
 
 function isFileOfBackup({ context, question: { record } }: KeyAtRisk): boolean {

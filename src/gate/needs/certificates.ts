@@ -1,152 +1,121 @@
 /** The copy of a private key needs the same certificates. The successor of a certified key needs a new one. */
 
 import { relative } from 'node:path';
-import { isKind, type OtherObject } from '../../device/adapter.ts';
-import { leavesCertificates } from '../../device/migration-abilities.ts';
-import type { ExaminedCopy } from '../../device/receipts.ts';
+import type { OtherObject } from '../../device/adapter.ts';
 import { changesInWords, sortedChanges } from '../../keys/certificate-changes.ts';
-import type { Locator } from '../../keys/key-record.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
-import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import type { Answered, CertificateFolder, Judged } from '../certificate-folder.ts';
-import type { DeviceIndex } from '../device-index.ts';
+import { asksForParts, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import type { Judged } from '../certificate-folder.ts';
+import type { Certificates, CopyDescription, CountedDemand } from '../copy/description.ts';
+import { withoutFact } from '../copy/unknown-facts.ts';
 import { isServiceCopy } from '../substitute.ts';
+import { fits } from '../successor-certificates.ts';
 import type { Proof } from '../what-stays.ts';
 
 export async function certificates(key: KeyAtRisk): Promise<Answer> {
-  const { stays, question, own, substitute } = key;
+  const { stays, question, own, copy, noun } = key;
   if (question.record.class !== 'private') return notConcerned('no-certificate');
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (substitute.kind === 'none') return notConcerned('no-substitute');
-  const { on, locator } = substitute;
-  if (substitute.kind === 'receipt') {
-    const { examined } = substitute;
-    if (examined === undefined) return notConcerned('reversible');
-    return await ofMovedKey(key, {
-      all: (old) => sameAtOtherSite(key, on, examined, old),
-      one: async () => (examined.isCertified ? met(stays.examined(on.bound, 'a certificate for its copy')) : null),
-    });
-  }
-  if (locator === undefined) return notConcerned('no-substitute');
-  if (substitute.kind === 'successor')
-    return await newCertificates(key, on, locator, await own.isCertified(question.record.locator));
-  return await ofMovedKey(key, {
-    all: (old) => sameCertificates(key, { on, locator }, old),
-    one: () => usableCopy(key, { on, locator }),
-  });
+  if (copy === undefined) return notConcerned('no-substitute');
+  if (noun === 'copy') return await ofMovedKey(key, copy);
+
+  const isListed = await own.isCertified(question.record.locator);
+  const fact = await copy.newCertificates();
+  if (fact.state === 'unknown')
+    return withoutFact(key, copy, fact, { fact: 'the certificates of a successor', finding: 'uncertified' });
+  if (fact.state === 'known') return newCertificates(key, copy, fact.value.demands, isListed);
+  return isListed ? open('uncertified', noCertificate(copy)) : notConcerned('no-certificate');
 }
 
-/** Looks for certificates beside a copy, on its device or in its receipt. */
-interface Search {
-  all(old: readonly OtherObject[]): Promise<Answer>;
-  /** Returns null if the applications of the copy lack a certificate. */
-  one(): Promise<Answer | null>;
-}
-
-async function ofMovedKey({ question, own }: KeyAtRisk, search: Search): Promise<Answer> {
-  const isAsked = question.loss === 'device' || (question.isSuccessorRequired === true && question.fresh === undefined);
-  if (!isAsked) return notConcerned('certificates-stay');
+async function ofMovedKey(key: KeyAtRisk, copy: CopyDescription): Promise<Answer> {
+  const { stays, question, own } = key;
+  const fact = await copy.certificates();
+  if (fact.state === 'unknown')
+    return withoutFact(key, copy, fact, { fact: 'the certificates of a copy', finding: 'lost-certificate' });
+  if (!asksForParts(key)) return notConcerned('certificates-stay');
   const old = await own.certificatesOf(question.record.locator);
   if (old.length === 0) return notConcerned('no-certificate');
-  const answer = await search.all(old);
-  return answer.state === 'open' && question.loss !== 'device' ? ((await search.one()) ?? answer) : answer;
+
+  const stored = fact.value;
+  const answer = await sameCertificates(key, copy, stored, old);
+  if (answer.state !== 'open' || question.loss === 'device') return answer;
+  // A retirement leaves the certificates on the old device, so the applications of the copy need only one of them.
+  if (!stored.areSought) return notConcerned('certificates-stay');
+  return (await stored.hasOwn()) ? met(stays.shownBy(copy, 'a certificate for its copy')) : answer;
 }
 
-const WAY_TO_OTHER_SITE =
-  'run handover-2-pack and handover-3-unpack again, with a new handover if this one is closed; ' +
-  'or store the certificate there with the tool of the device, and run handover-7-answer';
-
-/** The folder of a handover is erased in the end, so a certificate in the file of its key does not count. */
-async function sameAtOtherSite(
-  { context, stays, question }: KeyAtRisk,
-  on: DeviceIndex,
-  examined: ExaminedCopy,
+async function sameCertificates(
+  key: KeyAtRisk,
+  copy: CopyDescription,
+  stored: Certificates,
   old: readonly OtherObject[],
 ): Promise<Answer> {
-  const missing = old.filter(({ digest }) => digest === null || !examined.certificates.includes(digest));
-  if (missing.length === 0) return met(stays.examined(on.bound, 'the same certificates'));
-  const lack = (at: number): string => `the other site lacks its certificate ${missing[at]?.name}`;
-  if (!examined.refusesCertificates) return open('lost-certificate', `${lack(0)}; ${WAY_TO_OTHER_SITE}`);
-
-  const place = context.ledger.consentsOf(question.record.locator.serial)[0]?.certificates ?? 'certificates';
-  const folder = await context.certificateFolder(place);
-  const paths = missing.map((certificate) => folder.pathOf(certificate));
-  if (paths[0] !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(paths[0]));
-  const way = `save it as a PEM file in the folder ${relative('.', place)}`;
-  return open('lost-certificate', `${lack(paths.indexOf(undefined))}, and cannot store it; ${way}`);
-}
-
-interface Copy {
-  readonly on: DeviceIndex;
-  readonly locator: Locator;
-}
-
-/** A retirement leaves the certificates on the old device, so the applications of the copy need only one of them. */
-async function usableCopy({ stays }: KeyAtRisk, { on, locator }: Copy): Promise<Answer | null> {
-  // Only the applications of a PKCS#11 device look for the certificate beside the key.
-  if (!isKind(on.bound.settings, 'pkcs11')) return notConcerned('certificates-stay');
-  const stored = await on.certificatesWithKeyOf(locator);
-  return stored.length === 0 ? null : met(stays.seen(on.bound, 'a certificate for its copy'));
-}
-
-async function sameCertificates(key: KeyAtRisk, copy: Copy, old: readonly OtherObject[]): Promise<Answer> {
-  const { on } = copy;
-  const { context, stays, substitute, own, question } = key;
+  const { stays, substitute } = key;
+  const missing = await missingAmong(old, stored.has);
+  if (missing.length === 0) return met(stays.shownBy(copy, 'the same certificates'));
   // A key service stores no certificates, so the escrow device may keep them.
-  const holders = isServiceCopy(substitute) ? [on, ...stays.escrows] : [on];
-  for (const holder of holders)
-    if ((await missingOn(holder, old)).length === 0) return met(stays.seen(holder.bound, 'the same certificates'));
+  for (const escrow of isServiceCopy(substitute) ? stays.escrows : [])
+    if ((await missingAmong(old, (each) => escrow.hasCertificate(each))).length === 0)
+      return met(stays.seen(escrow.bound, 'the same certificates'));
+  return await certificatesInFiles(key, copy, stored, missing);
+}
 
-  const missing = await missingOn(on, old);
+/** A file counts only for a certificate that the device of the copy cannot store. */
+async function certificatesInFiles(
+  { context, stays, question }: KeyAtRisk,
+  copy: CopyDescription,
+  stored: Certificates,
+  missing: readonly OtherObject[],
+): Promise<Answer> {
   const { locator } = question.record;
   let lacking = missing[0];
-  let remedy = '';
-  for (const choices of context.ledger.choicesOf(locator.serial)) {
-    const folder = await context.certificateFolder(choices.certificates);
-    if ((await folder.unstorableOf(own.bound, locator, on.bound, copy.locator)) === null) {
-      if (choices.inputs.without_certificates === 'true')
-        remedy = ', but can store certificates; remove the input without_certificates, and run migrate';
+  let remedy = stored.wayToAdd(false);
+  for (const { path: place, isLeftOut } of stored.folders) {
+    const refusal = await stored.refusal(place);
+    if (refusal === null) {
+      if (isLeftOut) remedy = stored.wayToAdd(true);
       continue;
     }
+    const folder = await context.certificateFolder(place);
     const paths = missing.map((certificate) => folder.pathOf(certificate));
     // The certificate of an issuer is in the files of other keys too.
     const path = paths[missing.findIndex(({ id }) => id === locator.id)] ?? paths[0];
     if (path !== undefined && !paths.includes(undefined)) return met(stays.certificateFile(path));
     lacking = missing[paths.indexOf(undefined)];
-    const consent = leavesCertificates(on.bound.settings) ? '' : 'with the input without_certificates, ';
-    remedy = `, and cannot store it; ${consent}migrate writes it into ${relative('.', choices.certificates)}`;
+    remedy = `, and cannot store it; ${refusal.wayToFile}`;
   }
-  return open('lost-certificate', `${on.bound.settings.name} lacks its certificate ${lacking?.name}${remedy}`);
+  return open('lost-certificate', `${copy.deviceName} lacks its certificate ${lacking?.name}${remedy}`);
 }
 
-async function missingOn(holder: DeviceIndex, all: readonly OtherObject[]): Promise<readonly OtherObject[]> {
+async function missingAmong(all: readonly OtherObject[], has: Certificates['has']): Promise<readonly OtherObject[]> {
   const missing: OtherObject[] = [];
-  for (const certificate of all) if (!(await holder.hasCertificate(certificate))) missing.push(certificate);
+  for (const certificate of all) if (!(await has(certificate))) missing.push(certificate);
   return missing;
 }
 
-async function newCertificates(
+const noCertificate = ({ place }: CopyDescription): string => `its successor ${place} has no certificate yet`;
+
+function newCertificates(
   key: KeyAtRisk,
-  on: DeviceIndex,
-  successor: Locator,
+  successor: CopyDescription,
+  demands: readonly CountedDemand[],
   isListed: boolean,
-): Promise<Answer> {
-  const demands = await demandsOn(key, on, successor);
+): Answer {
   const unanswered = demands.find(({ counting }) => counting.length === 0);
   const isCertified = isListed || demands.some(({ words }) => words !== undefined);
   const answer = demands[0]?.counting[0];
   if (unanswered === undefined && answer !== undefined)
     return isCertified
-      ? met(proofOf(key, on, answer, 'a valid certificate for its successor'))
+      ? met(proofOf(key, successor, answer, 'a valid certificate for its successor'))
       : notConcerned('no-certificate');
 
   const { answers = [], words } = unanswered ?? {};
   // A stored certificate that differs may keep a better file from the device.
   const wrong = answers.some(fits) ? answers.find(({ isStored }) => isStored && unanswered?.isTaken) : answers[0];
   if (!isCertified && !isWorthReporting(wrong)) return notConcerned('no-certificate');
-  const { name } = on.bound.settings;
+  const name = successor.deviceName;
   const lack = demands.length > 1 ? `nothing on ${name} replaces ${words}` : undefined;
-  if (wrong === undefined) return open('uncertified', lack ?? `its successor on ${name} has no certificate yet`);
+  if (wrong === undefined) return open('uncertified', lack ?? noCertificate(successor));
 
   const place = wrong.file === undefined ? `on ${name}` : `in ${relative('.', wrong.file.path)}`;
   const difference = `the new certificate ${place} ${changesInWords(wrong.refused)}`;
@@ -170,54 +139,11 @@ function withoutMigration({ context, old }: KeyAtRisk): string {
   return '; store a better one, or accept it with the input allow_changed in a migration.yaml for these devices';
 }
 
-export function proofOf({ stays }: KeyAtRisk, on: DeviceIndex, { isStored, file }: Judged, what: string): Proof {
-  return isStored || file === undefined ? stays.seen(on.bound, what) : stays.certificateFile(file.path);
+export function proofOf(
+  { stays }: KeyAtRisk,
+  successor: CopyDescription,
+  { isStored, file }: Judged,
+  what: string,
+): Proof {
+  return isStored || file === undefined ? stays.shownBy(successor, what) : stays.certificateFile(file.path);
 }
-
-interface CountedDemand extends Answered {
-  /** The answers that fit, and that are on the device or cannot be stored there. */
-  readonly counting: readonly Judged[];
-  /** True if an answer fits, but a certificate that does not fit has its place on the device. */
-  readonly isTaken: boolean;
-}
-
-/** Returns at least one demand. If the old device has several migrations, the one with the best answers speaks. */
-export async function demandsOn(
-  { context, old }: KeyAtRisk,
-  on: DeviceIndex,
-  successor: Locator,
-): Promise<readonly CountedDemand[]> {
-  const replacement = { from: old.bound, old: old.record.locator, entry: old.entry, to: on, successor };
-  const migrations = context.ledger.consentsOf(old.record.locator.serial);
-  let best: readonly CountedDemand[] = [];
-  for (const choices of migrations.length === 0 ? [undefined] : migrations) {
-    const folder = await context.certificateFolder(choices?.certificates ?? '');
-    const demands = await counted((await folder.judge(replacement, choices ?? {})).demands, folder, on);
-    if (demands.every(({ counting }) => counting.length > 0)) return demands;
-    if (best.every(({ answers }) => answers.length === 0)) best = demands;
-  }
-  return best;
-}
-
-async function counted(
-  demands: readonly Answered[],
-  folder: CertificateFolder,
-  on: DeviceIndex,
-): Promise<readonly CountedDemand[]> {
-  const isRightlyStored = demands.some(({ answers }) => answers.some((answer) => answer.isStored && fits(answer)));
-  const results: CountedDemand[] = [];
-  for (const demand of demands) {
-    const fitting = demand.answers.filter(fits);
-    const counting = fitting.filter(({ isStored }) => isStored);
-    let isTaken = false;
-    for (const answer of counting.length > 0 ? [] : fitting) {
-      const room = answer.file && (await folder.roomFor(on.bound, answer.file));
-      if (room === 'none' || (room === 'taken' && isRightlyStored)) counting.push(answer);
-      else if (room === 'taken') isTaken = true;
-    }
-    results.push({ ...demand, counting, isTaken });
-  }
-  return results;
-}
-
-const fits = ({ refused }: Judged): boolean => refused.length === 0;

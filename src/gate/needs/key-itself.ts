@@ -1,12 +1,11 @@
-/** An old key needs a compared copy, a receipt or a successor. A copy that is taken back needs its source. */
+/** An old key needs a compared copy or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { formsOfName, hasName } from '../../keys/key-name.ts';
 import { type AttributeName, isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
-import { namedKey } from '../../plan-model/key-list.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
 import { ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
 import { type Answer, met, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { whyUnadopted } from '../unadopted-successor.ts';
 import { usesLostSince } from './uses.ts';
 
 export async function keyItself(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
@@ -21,20 +20,6 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
   if (substitute.kind !== 'none') return met(stays.substitute(substitute));
   if (decision !== undefined) return met(stays.decision(decision));
   return open(substitute.finding, substitute.reason);
-}
-
-/** The application uses the key that the list names, so no other successor takes the place of the old key. */
-async function whyUnadopted({ context, old, substitute }: KeyAtRisk): Promise<string | null> {
-  if (substitute.kind !== 'successor') return null;
-  const { locator, on } = substitute;
-  const name = context.ledger.namedSuccessorOf(namedKey(old.record));
-  if (name === undefined || locator === undefined) return null;
-  const row = `its row names "${name}" under adopt-successor`;
-  if (!hasName(locator, name)) return `${row}, and migrate has not adopted that key yet`;
-  const namesakes = (await on.named(formsOfName(name))).filter((key) => key.class === locator.class);
-  return namesakes.length > 1
-    ? `${row}, which fits several keys on ${on.bound.settings.name}; write the id there`
-    : null;
 }
 
 async function sourceOf(copy: CopyAtRisk): Promise<Answer> {

@@ -1,9 +1,10 @@
 /**
- * AWS KMS can lose imported material or let it expire, and never gives it back. So the material must stay somewhere
- * else, as an exportable copy or in a tried backup.
+ * A key service can lose imported material or let it expire, and never gives it back. So the material must stay
+ * somewhere else, as an exportable copy or in a tried backup.
  */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type KeyAtRisk, recordedSubstitute } from '../at-risk.ts';
+import { valueIn } from '../copy/description.ts';
 import {
   copyInEscrow,
   escrowsOf,
@@ -12,7 +13,7 @@ import {
   importOf,
   isImportedByThisRun,
 } from '../service-imports.ts';
-import { hasCopyOnHsm, recordOfCopy } from '../substitute.ts';
+import { hasCopyOnHsm } from '../substitute.ts';
 
 export async function serviceMaterial(key: KeyAtRisk): Promise<Answer> {
   const { context, stays, question, old, search, substitute } = key;
@@ -36,8 +37,8 @@ function hasRecordedCopy(key: KeyAtRisk): boolean {
   );
 }
 
-function stillNeeded({ substitute }: KeyAtRisk, { service, run }: Import): Answer {
-  const end = recordOfCopy(substitute)?.expiresAt;
+async function stillNeeded({ copy }: KeyAtRisk, { service, run }: Import): Promise<Answer> {
+  const end = copy && valueIn(await copy.expiry());
   const expiry = end === undefined ? '' : `its copy expires at ${end}; `;
   return open(
     'service-need',

@@ -15,14 +15,15 @@ import type { TrustStatement } from '../../ledger/current-migration.ts';
 import type { Said, TrustedKeys } from '../../ledger/trust-record.ts';
 import { needsTrustStatement, type SignerKind, signerKind } from '../../ledger/trust-rule.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
-import { onCode, refOn } from '../../proof/material.ts';
+import { onCode } from '../../proof/material.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { valueIn } from '../copy/description.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { hasEverSigned } from '../former-signer.ts';
 import { hasCopy } from '../substitute.ts';
 import type { Proof } from '../what-stays.ts';
-import { demandsOn, proofOf } from './certificates.ts';
+import { proofOf } from './certificates.ts';
 
 const DEPENDENTS: Readonly<Record<SignerKind, string>> = {
   authority: 'it is the key of a CA, and must sign CRLs until its last certificate has expired',
@@ -67,17 +68,17 @@ function wasReplaced({ substitute, question, old }: KeyAtRisk): boolean {
 
 /** A certificate speaks only for a successor that lacks nothing. */
 async function issuedCertificate(key: KeyAtRisk): Promise<Proof | undefined> {
-  if (key.substitute.kind !== 'successor') return undefined;
-  const { finding, on, locator } = key.substitute;
-  if (finding !== 'replaced' || locator === undefined) return undefined;
+  const { substitute, copy } = key;
+  const fact = substitute.finding === 'replaced' ? await copy?.newCertificates() : undefined;
+  if (copy === undefined || fact?.state !== 'known') return undefined;
   let proof: Proof | undefined;
-  for (const { words, counting } of await demandsOn(key, on, locator)) {
+  for (const { words, counting } of fact.value.demands) {
     const issued = counting.find(({ role }) => role?.isSelfSigned === false);
     // Without an old certificate to compare, nothing shows that the verifiers trust this CA.
     if (issued === undefined || words === undefined) return undefined;
-    proof ??= proofOf(key, on, issued, 'a certificate that a CA has issued for its successor');
+    proof ??= proofOf(key, copy, issued, 'a certificate that a CA has issued for its successor');
     // Applications find a stored self-signed certificate, and not the file.
-    const stored = issued.isStored ? [] : await on.certificatesWithKeyOf(locator);
+    const stored = issued.isStored ? [] : await fact.value.stored();
     if (stored.some(({ role }) => role?.isSelfSigned !== false)) return undefined;
   }
   return proof;
@@ -95,12 +96,9 @@ async function currentStatement(key: KeyAtRisk, statements: readonly Said[]): Pr
   return current;
 }
 
-async function keysOf({ old, substitute }: KeyAtRisk): Promise<TrustedKeys> {
+async function keysOf({ old, copy, noun }: KeyAtRisk): Promise<TrustedKeys> {
   const { locator, versions } = old.record;
-  const found =
-    substitute.kind === 'successor' && substitute.locator
-      ? await publicKeyOf(substitute.on.bound, refOn(substitute.on.bound, substitute.locator))
-      : null;
+  const found = (noun === 'successor' && copy !== undefined && valueIn(await copy.publicKey())) || null;
   const successor = { name: old.entry?.successor?.by.run ?? '', publicKey: found };
   // The oldest version stands for a key with versions, and changes when versions are trimmed.
   if (versions !== undefined)

@@ -3,25 +3,28 @@
  * that no such data needs the key, in the statement `elsewhere`.
  */
 
-import { carriesKeys, type SampleResult } from '../../device/abilities.ts';
-import { readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
+import { carriesKeys } from '../../device/abilities.ts';
+import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/conventions.ts';
 import { canReadData, type Usage, usesIn } from '../../keys/key-record.ts';
 import { isOff } from '../../ledger/entry.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { type Copy, copiesOf, findSubstitute } from '../find-substitute.ts';
+import { describedCopies } from '../copy/describe.ts';
+import { type CopyDescription, type Unknown, valueIn } from '../copy/description.ts';
+import { withoutFact } from '../copy/unknown-facts.ts';
 import type { OldKey } from '../old-key.ts';
-import { RSA_PADDINGS, Samples } from '../samples.ts';
-import { type FoundCopy, type FoundReceipt, placeOf } from '../substitute.ts';
+import { Samples } from '../samples.ts';
+import type { FoundSubstitute } from '../substitute.ts';
 import { takenInWords } from '../weakness.ts';
 import type { Proof } from '../what-stays.ts';
 import { unreadableRun } from './readable-records.ts';
 
 export async function unlistedData(key: KeyAtRisk): Promise<Answer> {
-  const { stays, substitute, decision } = key;
+  const { stays, substitute, copy, noun, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
-  if (substitute.kind === 'none') return decision === undefined ? notConcerned('no-substitute') : ofUncomparedKey(key);
-  return substitute.kind === 'successor' ? ofReplacedKey(key) : await ofMovedKey(key, substitute);
+  if (substitute.kind === 'none' || copy === undefined)
+    return decision === undefined ? notConcerned('no-substitute') : ofUncomparedKey(key);
+  return noun === 'successor' ? ofReplacedKey(key) : await ofMovedKey(key, substitute, copy);
 }
 
 function statementFor({ context, question, old }: KeyAtRisk): string | null {
@@ -67,27 +70,34 @@ function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
   return couldEncrypt && isOff(entry.decryption) && entry.encryption?.state !== 'off';
 }
 
-async function ofMovedKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceipt): Promise<Answer> {
+async function ofMovedKey(key: KeyAtRisk, substitute: FoundSubstitute, copy: CopyDescription): Promise<Answer> {
   const { context, stays, old } = key;
-  const holder = substitute.on.bound;
   if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
-  if (substitute.kind === 'receipt' && substitute.examined === undefined) return notConcerned('reversible');
+  const format = await copy.format();
+  if (format.state === 'unknown') return withoutData(key, copy, format);
   const reading = old.uses.includes('decrypt') ? 'decrypt' : 'unwrap';
   if (substitute.taken?.includes(reading)) {
     const other = context.mayUseKeys ? await readingCopy(key, reading) : undefined;
-    if (other === undefined) return byStatement(key, `its copy ${placeOf(substitute)} ${takenInWords([reading])}`);
+    if (other === undefined) return byStatement(key, `its copy ${copy.place} ${takenInWords([reading])}`);
     if (old.record.type !== 'rsa') return met(other);
   }
-  if (isRsaCipher(old.record.type, old.uses)) return await ofMovedRsaKey(key, substitute);
+  if (isRsaCipher(old.record.type, old.uses))
+    // A folder has decrypted nothing.
+    return carriesKeys(old.bound.device) ? met(stays.substitute(substitute)) : await ofMovedRsaKey(key, copy);
   // A row under `leave` accepts that the copy lacks a use, but says nothing about the data.
   if (key.decision !== undefined && substitute.lost?.some((use) => use === 'decrypt' || use === 'unwrap'))
     return byStatement(key, substitute.reason);
-  const device = (substitute.kind === 'receipt' && substitute.examined) || holder.description;
-  if (!hasOtherFormat(old, device)) return met(stays.substitute(substitute));
+  if (!hasOtherFormat(old, valueIn(format))) return met(stays.substitute(substitute));
   if (!context.mayUseKeys) return met(stays.leftToRun());
-  const copy = await readingCopy(key);
-  if (copy !== undefined) return met(copy);
-  return byStatement(key, `its copy ${placeOf(substitute)} cannot decrypt what the old device has encrypted`);
+  const other = await readingCopy(key);
+  if (other !== undefined) return met(other);
+  return byStatement(key, `its copy ${copy.place} cannot decrypt what the old device has encrypted`);
+}
+
+/** A statement also settles what nobody knows about the copy. */
+function withoutData(key: KeyAtRisk, copy: CopyDescription, unknown: Unknown): Answer {
+  const answer = withoutFact(key, copy, unknown, { fact: 'which data a copy decrypts', finding: 'other-format' });
+  return answer.state === 'open' ? byStatement(key, answer.reason) : answer;
 }
 
 function byStatement(key: KeyAtRisk, lack: string): Answer {
@@ -104,78 +114,51 @@ export const isRsaCipher = (type: string, uses: readonly Usage[]): boolean =>
   type === 'rsa' && uses.some((use) => use === 'decrypt' || use === 'unwrap');
 
 /** Anybody with the public key can have encrypted data, with any padding that the old device decrypts. */
-async function ofMovedRsaKey(key: KeyAtRisk, substitute: FoundCopy | FoundReceipt): Promise<Answer> {
-  const { context, stays, old, search } = key;
-  const holder = substitute.on.bound;
-  // A folder has decrypted nothing.
-  if (carriesKeys(old.bound.device)) return met(stays.substitute(substitute));
-  if (!context.mayUseKeys) return met(stays.leftToRun());
-  // Such a device can speak only for a key that exists.
-  if (key.question.expected !== undefined && showsPaddings(old, holder)) return met(stays.leftToRun());
+async function ofMovedRsaKey(key: KeyAtRisk, copy: CopyDescription): Promise<Answer> {
+  const { context, stays, search } = key;
+  const first = await comparePaddings(key, copy);
+  if ('unknown' in first) return withoutData(key, copy, first.unknown);
+  if ('proof' in first) return met(first.proof);
 
-  let lack: string | null = null;
-  if (substitute.kind === 'receipt') {
-    const { paddings = [] } = substitute.examined ?? {};
-    lack = await lackingPaddings(key, async (padding) => ({
-      state: paddings.includes(padding) ? 'opened' : 'unknown',
-    }));
-    if (lack === null) return met(stays.examined(holder, 'an opened sample in each padding of the old device'));
-  }
   // Looking for a second copy on the same device would cost calls for each key, and it would have the same paddings.
-  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => bound !== holder);
-  for await (const copy of copiesOf({ ...search, others, ignoresUsers: true }, substitute)) {
-    const answer = await paddingsOfCopy(key, copy);
-    if (typeof answer !== 'string') return met(answer);
-    lack ??= answer;
-  }
-  return byStatement(
-    key,
-    `nothing shows that its copy ${placeOf(substitute)} decrypts old data with ${lack ?? 'any padding'}`,
+  const others = [...stays.devices, ...stays.escrows].filter(
+    ({ bound }) => bound !== copy.holder && !carriesKeys(bound.device),
   );
-}
-
-/** The paddings of a key service say nothing about data in the format of another device. */
-const showsPaddings = (old: OldKey, { device, description }: Copy['holder']): boolean =>
-  device.paddingsOf !== undefined && !readsOnlyOwnFormat(old.bound.description, description);
-
-/** Returns a proof, or names the paddings that the copy lacks. The word of a device counts only without a trial. */
-async function paddingsOfCopy(key: KeyAtRisk, copy: Copy): Promise<Proof | string> {
-  const { context, stays, old } = key;
-  const samples = Samples.of(context.options);
-  // An escrow copy serves no application, but it can be copied again with the uses of the old key.
-  const isEscrow = copy.record.exportable && stays.escrows.some(({ bound }) => bound === copy.holder);
-  const tried = { ...copy, uses: isEscrow ? old.uses : usesIn(copy.record.attributes) };
-  let how = 'opens a sample in';
-  const lacking = await lackingPaddings(key, async (padding) => {
-    const result = await samples.open(tried, padding);
-    if (result.state !== 'unknown' || !showsPaddings(old, copy.holder)) return result;
-    const shown = await samples.paddingsOf(tried);
-    if (!shown?.paddings.includes(padding)) return result;
-    if (!shown.isTried) how = 'reports that it allows';
-    return { state: 'opened' };
-  });
-  return lacking ?? stays.seen(copy.holder, `its copy, and ${how} each padding of the old device`);
-}
-
-/** Returns null if the copy has each padding that the old key may have had. */
-async function lackingPaddings(
-  { context, old }: KeyAtRisk,
-  resultOf: (padding: string) => Promise<SampleResult>,
-): Promise<string | null> {
-  const samples = Samples.of(context.options);
-  const source = { holder: old.bound, record: old.record, uses: old.uses };
-  const lacking: string[] = [];
-  let failure: string | undefined;
-  let opensAny = false;
-  for (const padding of RSA_PADDINGS) {
-    const result = await resultOf(padding);
-    opensAny ||= result.state === 'opened';
-    if (result.state === 'opened' || !(await samples.mayHavePadding(source, padding))) continue;
-    lacking.push(padding);
-    failure ??= result.failure;
+  for await (const other of describedCopies(context, { ...search, others })) {
+    const result = await comparePaddings(key, other);
+    if ('proof' in result) return met(result.proof);
   }
-  if (lacking.length === 0) return opensAny ? null : 'any padding';
-  return failure === undefined ? lacking.join(', ') : `${lacking.join(', ')} (${failure})`;
+  return byStatement(key, `nothing shows that its copy ${copy.place} decrypts old data with ${first.lack}`);
+}
+
+type PaddingComparison = { readonly proof: Proof } | { readonly lack: string } | { readonly unknown: Unknown };
+
+async function comparePaddings(key: KeyAtRisk, copy: CopyDescription): Promise<PaddingComparison> {
+  const { context, stays, old } = key;
+  const source = { holder: old.bound, record: old.record, uses: old.uses };
+  const uses = (await isSpare(key, copy)) ? old.uses : undefined;
+  const lacking: string[] = [];
+  let [opensAny, isReported] = [false, false];
+  let failure: string | undefined;
+  for (const name of RSA_PADDINGS) {
+    const padding = await copy.padding(name, uses);
+    if (padding.state === 'unknown') return { unknown: padding };
+    const { value } = padding;
+    opensAny ||= value.state === 'opened';
+    isReported ||= value.isReported === true;
+    if (value.state === 'opened' || !(await Samples.of(context.options).mayHavePadding(source, name))) continue;
+    lacking.push(name);
+    failure ??= value.failure;
+  }
+  if (lacking.length > 0) return { lack: `${lacking.join(', ')}${failure === undefined ? '' : ` (${failure})`}` };
+  if (!opensAny) return { lack: 'any padding' };
+  const how = isReported ? 'reports that it allows' : 'opens a sample in';
+  return { proof: stays.shownBy(copy, `its copy, and ${how} each padding of the old device`) };
+}
+
+/** An escrow copy serves no application, but it can be copied again with the uses of the old key. */
+async function isSpare({ stays }: KeyAtRisk, copy: CopyDescription): Promise<boolean> {
+  return stays.escrows.some(({ bound }) => bound === copy.holder) && valueIn(await copy.isExportable()) === true;
 }
 
 const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
@@ -184,9 +167,9 @@ const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
 export const isAesCipher = (type: string, uses: readonly Usage[]): boolean =>
   type === 'aes' && uses.some((use) => CIPHER_USES.includes(use));
 
-function hasOtherFormat(old: OldKey, { adapter }: { readonly adapter: string }): boolean {
-  const { description, device, settings } = old.bound;
-  if (!readsOnlyOwnFormat(description, { adapter })) return false;
+function hasOtherFormat(old: OldKey, ciphertextFormat: string | undefined): boolean {
+  const { device, settings } = old.bound;
+  if (!changesFormat(conventionsOf(settings), { ciphertextFormat })) return false;
   // A folder has encrypted nothing, and keyferry does not know the format of an external adapter.
   if (carriesKeys(device) || settings.plugIn !== undefined) return false;
   return isAesCipher(old.record.type, old.uses);
@@ -196,24 +179,25 @@ function hasOtherFormat(old: OldKey, { adapter }: { readonly adapter: string }):
  * Looks for a further copy that can read the old data, or can be exported for that. `taken` is the use that a playbook
  * has switched off. A copy must then have that use itself, unless it is kept for safekeeping.
  */
-async function readingCopy(
-  { context, stays, old, search, substitute }: KeyAtRisk,
-  taken?: Usage,
-): Promise<Proof | undefined> {
+async function readingCopy(key: KeyAtRisk, taken?: Usage): Promise<Proof | undefined> {
+  const { context, stays, old, search, substitute } = key;
   const reading: readonly Usage[] = taken === undefined ? ['decrypt', 'unwrap'] : [taken];
   const backup = await context.backups.find(old, substitute);
   if (backup !== undefined) return stays.triedBackup(backup);
-  const others = [...stays.devices, ...stays.escrows].filter(({ bound }) => !hasOtherFormat(old, bound.description));
-  for await (const { holder, record } of copiesOf({ ...search, others, ignoresUsers: true })) {
-    if (usesIn(record.attributes, reading).length > 0) return stays.seen(holder, 'a copy that decrypts');
-    const isSpare = taken === undefined || stays.escrows.some(({ bound }) => bound === holder);
-    if (record.exportable && isSpare) return stays.seen(holder, 'an exportable copy of it');
+  const others = [...stays.devices, ...stays.escrows].filter(
+    ({ bound }) => !hasOtherFormat(old, conventionsOf(bound.settings).ciphertextFormat),
+  );
+  for await (const copy of describedCopies(context, { ...search, others })) {
+    const [uses, format] = [await copy.uses(), await copy.format()];
+    if (uses.state === 'unknown') {
+      // The destruction asks again.
+      if (withoutData(key, copy, uses).state === 'not-concerned') return stays.shownBy(copy, 'a copy of it');
+      continue;
+    }
+    if (format.state === 'unknown' || hasOtherFormat(old, valueIn(format))) continue;
+    if (usesIn(uses.value.attributes, reading).length > 0) return stays.shownBy(copy, 'a copy that decrypts');
+    const isKept = taken === undefined ? valueIn(await copy.isExportable()) : await isSpare(key, copy);
+    if (isKept) return stays.shownBy(copy, 'an exportable copy of it');
   }
-  const receipt = await findSubstitute({ ...search, others: others.filter(({ bound }) => carriesKeys(bound.device)) });
-  if (receipt.kind !== 'receipt') return undefined;
-  // The search returns a receipt without an examination only for the loss of a use.
-  if (receipt.examined === undefined) return stays.substitute(receipt);
-  const { uses, isExportable } = receipt.examined;
-  const isReading = reading.some((use) => uses.includes(use)) || isExportable;
-  return isReading && !hasOtherFormat(old, receipt.examined) ? stays.substitute(receipt) : undefined;
+  return undefined;
 }

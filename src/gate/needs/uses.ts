@@ -3,28 +3,21 @@
  * weakness.ts compares them during the search, because the search prefers a copy that lacks nothing.
  */
 
-import { isKind } from '../../device/adapter.ts';
+import { conventionsOf } from '../../device/conventions.ts';
 import { isHmacKey } from '../../keys/hmac-hash.ts';
 import { impossibleUses } from '../../keys/idle-uses.ts';
 import { ENCRYPTING, type KeyRecord, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
 import { FINDINGS } from '../../ledger/findings.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
-import { rollbacksOf, switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
+import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { lossOfPublicKey } from '../public-keys.ts';
+import { type CopyDescription, valueIn } from '../copy/description.ts';
+import { withoutFact } from '../copy/unknown-facts.ts';
 import { copyInEscrow } from '../service-imports.ts';
-import {
-  type FoundCopy,
-  type FoundReceipt,
-  type FoundSuccessor,
-  hasCopy,
-  isFoundKey,
-  placeOf,
-  recordOfCopy,
-  takenFrom,
-} from '../substitute.ts';
+import { takenFrom } from '../substitute.ts';
 import { lacking, takenInWords } from '../weakness.ts';
+import { publicObject } from './public-object.ts';
 
 export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
   if (atRisk.what !== 'key') return usesOfSource(atRisk);
@@ -35,90 +28,69 @@ export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
 }
 
 async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
-  const { stays, substitute, decision } = key;
+  const { stays, substitute, copy, noun, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
-  if (substitute.kind === 'none') return notConcerned('no-substitute');
+  if (substitute.kind === 'none' || copy === undefined) return notConcerned('no-substitute');
   if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason);
-  const doubt = hasCopy(substitute) ? await forgottenUses(key, substitute) : undefined;
+  const kept = await copy.uses();
+  if (kept.state === 'unknown')
+    return withoutFact(key, copy, kept, { fact: `the uses of a ${noun}`, finding: 'unconfirmed' });
+
+  const { waived = [], taken = [] } = substitute;
+  const doubt = noun === 'copy' ? await forgottenUses(key, copy, usesIn(kept.value.attributes), waived) : undefined;
   if (doubt?.state === 'open') return doubt;
-  const answer = (isFoundKey(substitute) ? await usesOfPublicKey(key, substitute) : undefined) ?? doubt;
+  const answer = (await publicObject(key, copy, waived)) ?? doubt;
   if (answer !== undefined) return answer;
-  if (substitute.waived !== undefined && substitute.waived.length > 0) return met(stays.consent(substitute.waived));
-  if (substitute.kind === 'receipt')
-    return substitute.examined === undefined
-      ? notConcerned('reversible')
-      : met(stays.examined(substitute.on.bound, 'a copy with all of them'));
-  const taken = takenFrom(substitute);
-  if (taken.length > 0) return met(stays.seen(substitute.on.bound, `a ${substitute.kind} that ${takenInWords(taken)}`));
-  if (substitute.kind === 'successor') return met(stays.seen(substitute.on.bound, 'a successor with all of them'));
-  return met(
-    stays.seen(
-      substitute.on.bound,
-      substitute.isShared ? `a part of them; ${substitute.reason}` : 'a copy with all of them',
-    ),
-  );
-}
-
-/** Returns undefined if nothing is lost. */
-async function usesOfPublicKey(key: KeyAtRisk, copy: FoundCopy | FoundSuccessor): Promise<Answer | undefined> {
-  const { old, search, stays } = key;
-  const loss = await lossOfPublicKey(key);
-  if (loss === undefined) return undefined;
-  const needed = loss.uses.filter((use) => !search.allowedLosses?.includes(use));
-  if (needed.length === 0) return met(stays.consent([...(copy.waived ?? []), ...loss.uses]));
-  if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
-
-  const first = loss.runs?.length ? `first switch the old one on again with ${rollbacksOf(loss.runs)}, then ` : '';
-  const [subject, wayToAdd] =
-    copy.kind === 'copy'
-      ? ['its public key', `${first}move the key again, which adds the public key`]
-      : ['the public key of its successor', 'import it from its .pub.pem file or CSR with the tool of the device'];
-  const problem = loss.isMissing
-    ? `${subject} is missing ${placeOf(copy)}; ${wayToAdd}`
-    : `${subject} ${placeOf(copy)} ${lacking(needed)}; switch that on with the tool of the device`;
-  return open('lost-public-key', `${problem}, or add ${needed.join(',')} to the input allow_lost`);
+  if (waived.length > 0) return met(stays.consent(waived));
+  if (taken.length > 0) return met(stays.shownBy(copy, `a ${noun} that ${takenInWords(taken)}`));
+  const share = 'isShared' in substitute ? `a part of them; ${substitute.reason}` : `a ${noun} with all of them`;
+  return met(stays.shownBy(copy, share));
 }
 
 /**
  * A key may have been switched off with a state directory that is lost. A copy from after that time has all uses that
  * the ledger knows, and still serves no application. Returns undefined if nothing points to that.
  */
-async function forgottenUses(key: KeyAtRisk, copy: FoundCopy | FoundReceipt): Promise<Answer | undefined> {
+async function forgottenUses(
+  key: KeyAtRisk,
+  copy: CopyDescription,
+  kept: readonly Usage[],
+  waived: readonly string[],
+): Promise<Answer | undefined> {
   const { old, search, stays } = key;
   const real = (all: readonly Usage[]): readonly Usage[] =>
     all.filter((use) => !impossibleUses(old.record).includes(use));
-  const kept = copy.kind === 'receipt' ? copy.examined?.uses : copy.record && usesIn(copy.record.attributes);
   const known = real(old.uses);
-  if (kept === undefined || known.some((use) => ENCRYPTING.includes(use))) return undefined;
+  if (known.some((use) => ENCRYPTING.includes(use))) return undefined;
 
-  // Only on a PKCS#11 device does a copy get the uses of its source, and no others.
+  // Only on a token does a copy get the uses of its source, and no others.
   const escrow = await copyInEscrow(key);
-  const isTelling = escrow !== undefined && isKind(escrow.holder.settings, 'pkcs11');
+  const isTelling = escrow !== undefined && conventionsOf(escrow.holder.settings).isToken;
   const earlier = isTelling ? real(usesIn(escrow.record.attributes)) : [];
   const forgotten = earlier.filter((use) => !known.includes(use) && !kept.includes(use));
   const lost = forgotten.filter((use) => !search.allowedLosses?.includes(use));
   if (lost.length > 0) {
     const spare = escrow?.holder.settings.name;
-    const reason = `its copy ${placeOf(copy)} ${lacking(lost)}, although its copy on ${spare} can`;
+    const reason = `its copy ${copy.place} ${lacking(lost)}, although its copy on ${spare} can`;
     return { ...open('lost-use', reason), lost };
   }
-  if (forgotten.length > 0) return met(stays.consent([...(copy.waived ?? []), ...forgotten]));
+  if (forgotten.length > 0) return met(stays.consent([...waived, ...forgotten]));
 
-  if (known.length > 0 || real(kept).length > 0 || !needsUse(old.record, copy)) return undefined;
+  if (known.length > 0 || real(kept).length > 0 || !(await needsUse(key, copy))) return undefined;
   // A check reads the list of decisions itself.
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
   return open(
     'no-use',
-    `its copy ${placeOf(copy)} has no use, and the old key may have been switched off before it was copied; ` +
+    `its copy ${copy.place} has no use, and the old key may have been switched off before it was copied; ` +
       'switch on the uses of the copy with the tool of its device, or leave the key behind if nobody needs it',
   );
 }
 
-/** Stored secrets have no use from the start, and some rights of a YubiHSM are none of keyferry's uses. */
-function needsUse(old: KeyRecord, copy: FoundCopy | FoundReceipt): boolean {
-  if (old.rights !== undefined && recordOfCopy(copy)?.rights !== undefined) return false;
-  if (isHmacKey(old)) return copy.finding !== 'accepted';
+/** Stored secrets have no use from the start, and some devices have rights that are none of keyferry's uses. */
+async function needsUse({ old: { record: old }, substitute }: KeyAtRisk, copy: CopyDescription): Promise<boolean> {
+  if (old.rights !== undefined && valueIn(await copy.uses())?.rights !== undefined) return false;
+  if (isHmacKey(old)) return substitute.finding !== 'accepted';
   return old.class === 'private' || old.type !== 'other';
 }
 

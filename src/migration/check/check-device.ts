@@ -12,14 +12,14 @@ import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-p
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
+import { capitalised, firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { receiptsSince } from '../../gate/at-risk.ts';
 import { isPretence, pretenceOf } from '../../gate/find-substitute.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { Gate } from '../../gate/gate.ts';
 import { GroundsCounter } from '../../gate/grounds.ts';
-import { type Answers, statementBehind, type Verdict } from '../../gate/verdict.ts';
+import { type Answers, statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
@@ -161,6 +161,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
       `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
   notes.push(...(await withRetry(clock, () => usageNotes(objects, options))));
+  notes.push(...[...check.warnings].toSorted().map((warning) => `${capitalised(warning)}.`));
   if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
   notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
   for (const other of others) laterNotes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
@@ -289,6 +290,7 @@ class Check {
   readonly counter = new GroundsCounter();
   /** The names of the replaced signing keys that need no statement, because their verifiers trust a CA. */
   readonly recertified: string[] = [];
+  readonly warnings = new Set<string>();
   /** The keys and other objects to explain. */
   named: ReadonlySet<object> = new Set();
   readonly explained = new Map<CheckedObject, Answers | undefined>();
@@ -435,6 +437,7 @@ class Check {
       return { ...result, needsNewStatement: answers.applications.needsNewStatement };
     if (isBlocked) return file === undefined ? result : { ...result, file };
     this.counter.add(answers);
+    for (const warning of warningsIn(verdict)) this.warnings.add(warning);
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));
     return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };

@@ -4,13 +4,13 @@
 
 import { copiesVersions, type Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { isKind } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { weaknessOf } from '../../gate/weakness.ts';
+import { essentialUses, stateOf, weaknessOf } from '../../gate/weakness.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
@@ -433,24 +433,26 @@ async function whyWeak(
   const kind = isReplaced ? 'successor' : (['service-copy', 'copy'] as const).find(has);
   if (kind === undefined || hasMovedOn(ledger, target.locator)) return null;
   const arrived = await holder.device.read({ ...target, salt: plan.salt }, { kcv: false });
+  const copy = new StateOnDevice(holder, target, arrived);
+  const state = await stateOf(copy);
   // The run could not choose the uses on such a device. Whether their loss matters is a question for `check`.
   const isFixed = kind === 'service-copy' || holder.description.capabilities.hasNoUsageFlags === true;
-  const uses = isFixed ? [] : usesIn(planned?.attributes ?? {}).filter((use) => arrived.attributes[use] !== undefined);
+  const uses = isFixed ? [] : usesIn(planned?.attributes ?? {}).filter((use) => state.attributes[use] !== undefined);
   const expected =
     planned !== null && isReplaced
-      ? { uses: isKind(holder.settings, 'pkcs11') ? usesOfSuccessor(arrived, planned) : [] }
+      ? { uses: await essentialUses(usesForSuccessor(arrived, planned), copy) }
       : { uses, restrictions: planned?.restrictions };
   // If the key was on the target before this run, the run that created it knows which differences were meant.
   const creator =
     planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
   const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
-  return weaknessOf(arrived, expected, differs)?.reason ?? null;
+  return weaknessOf(state, expected, differs)?.reason ?? null;
 }
 
-/** A successor must decrypt and sign as the old key does. But a pair of another type, such as EC, cannot decrypt. */
-function usesOfSuccessor(successor: KeyRecord, old: KeyRecord): readonly Usage[] {
+/** A pair of another type, such as EC, cannot decrypt. */
+function usesForSuccessor(successor: KeyRecord, old: KeyRecord): readonly Usage[] {
   const canDecrypt = successor.class === 'secret' || successor.type === old.type;
-  return usesIn(old.attributes, canDecrypt ? ['decrypt', 'sign'] : ['sign']);
+  return usesIn(old.attributes).filter((use) => canDecrypt || use !== 'decrypt');
 }
 
 /** True if a later migration has brought this key to yet another device, and has retired it here. */

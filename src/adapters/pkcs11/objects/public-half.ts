@@ -192,7 +192,7 @@ async function pointsWithId(token: Token, id: string, curve: NamedCurve): Promis
 }
 
 /** Returns the public key objects that hold this key (SPKI, DER), whatever their names are. Throws CryptokiError. */
-async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<readonly Handle[]> {
+export async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<readonly Handle[]> {
   const ec = ecFromSpki(spki);
   // Some devices store the point without the OCTET STRING around it.
   const searches: readonly KeyNumber[] =

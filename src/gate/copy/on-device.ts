@@ -1,0 +1,161 @@
+/** Describes a copy or successor on an open device, by reading that device. */
+import { relative } from 'node:path';
+import { changesFormat, conventionsOf } from '../../device/conventions.ts';
+import { fingerprintOf } from '../../keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Usage, usesIn } from '../../keys/key-record.ts';
+import { kmsUsageOf } from '../../keys/kms-usage.ts';
+import { spkiSha256 } from '../../keys/public-key.ts';
+import { onCode, saltBytes } from '../../proof/material.ts';
+import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
+import type { GateContext } from '../context.ts';
+import type { DeviceIndex } from '../device-index.ts';
+import type { OldKey } from '../old-key.ts';
+import { publicObjectsOn } from '../public-keys.ts';
+import { Samples, type TriedKey } from '../samples.ts';
+import { canShareName, hasForeignNamesake } from '../shared-names.ts';
+import { demandsOn } from '../successor-certificates.ts';
+import {
+  CANNOT_HAVE,
+  type Certificates,
+  type CopyDescription,
+  type Fact,
+  known,
+  type Names,
+  type NewCertificates,
+  type Padding,
+  type Purpose,
+  type SureFact,
+} from './description.ts';
+import { StateOnDevice } from './state-on-device.ts';
+
+export interface KeyOnDevice {
+  readonly kind: 'copy' | 'successor';
+  readonly on: DeviceIndex;
+  readonly key: KeyRef;
+  readonly record: KeyRecord;
+}
+
+export class OnDevice extends StateOnDevice implements CopyDescription {
+  readonly witness = 'device';
+  readonly wayToComplete = 'move the key again';
+  readonly afterChange = '';
+  readonly #context: GateContext;
+  readonly #old: OldKey;
+  readonly #on: DeviceIndex;
+  readonly #kind: KeyOnDevice['kind'];
+
+  constructor(context: GateContext, old: OldKey, { kind, on, key, record }: KeyOnDevice) {
+    super(on.bound, key, record);
+    this.#context = context;
+    this.#old = old;
+    this.#on = on;
+    this.#kind = kind;
+  }
+
+  get deviceName(): string {
+    return this.holder.settings.name;
+  }
+
+  get place(): string {
+    return `on ${this.deviceName}`;
+  }
+
+  async isExportable(): Promise<SureFact<boolean>> {
+    return known(this.record.exportable);
+  }
+
+  async expiry(): Promise<Fact<string>> {
+    const { expiresAt } = this.record;
+    return expiresAt === undefined ? CANNOT_HAVE : known(expiresAt);
+  }
+
+  /** Some keys show their public key only by a signature, which they cannot make once they are switched off. */
+  async publicKey(): Promise<Fact<string>> {
+    if (this.record.class === 'secret') return CANNOT_HAVE;
+    const spki = await this.holder.device.publicKey(this.key).catch(onCode('capability-missing', null));
+    return spki === null ? { state: 'unknown', wayOn: 'store its public key beside it' } : known(spkiSha256(spki));
+  }
+
+  async publicObject(): Promise<Fact<readonly Usage[] | null>> {
+    if (!this.conventions.isToken || this.record.class !== 'private') return CANNOT_HAVE;
+    const { salt } = this.#context.options;
+    // A copy has the public key of the old key, which saves a call for each key.
+    const ofCopy = this.#kind === 'copy' ? this.#old.record.locator.fingerprint : null;
+    const { value } =
+      ofCopy ?? fingerprintOf('public-key', saltBytes(salt), await this.holder.device.publicKey(this.key));
+    return known((await publicObjectsOn(this.#on, salt)).usesOf(value));
+  }
+
+  async certificates(): Promise<SureFact<Certificates>> {
+    const [on, old, { locator }] = [this.#on, this.#old, this.record];
+    const consent = this.conventions.certificates === undefined ? 'with the input without_certificates, ' : '';
+    const migrations = this.#context.ledger.choicesOf(old.record.locator.serial);
+    return known({
+      folders: migrations.map(({ certificates: path, inputs }) => ({
+        path,
+        isLeftOut: inputs.without_certificates === 'true',
+      })),
+      areSought: this.conventions.isToken === true,
+      hasOwn: async () => (await on.certificatesWithKeyOf(locator)).length > 0,
+      has: (certificate) => on.hasCertificate(certificate),
+      refusal: async (path) => {
+        const folder = await this.#context.certificateFolder(path);
+        if ((await folder.unstorableOf(old.bound, old.record.locator, on.bound, locator)) === null) return null;
+        return { wayToFile: `${consent}migrate writes it into ${relative('.', path)}` };
+      },
+      wayToAdd: (isLeftOut) =>
+        isLeftOut ? ', but can store certificates; remove the input without_certificates, and run migrate' : '',
+    });
+  }
+
+  async newCertificates(): Promise<Fact<NewCertificates>> {
+    if (this.#kind !== 'successor') return CANNOT_HAVE;
+    const { locator } = this.key;
+    const demands = await demandsOn(this.#context, this.#old, this.#on, locator);
+    return known({ demands, stored: () => this.#on.certificatesWithKeyOf(locator) });
+  }
+
+  async padding(name: string, uses = usesIn(this.record.attributes)): Promise<SureFact<Padding>> {
+    return known(
+      await triedPadding(this.#context, this.#old, { holder: this.holder, record: this.record, uses }, name),
+    );
+  }
+
+  async format(): Promise<Fact<string>> {
+    const { ciphertextFormat } = this.conventions;
+    return ciphertextFormat === undefined ? CANNOT_HAVE : known(ciphertextFormat);
+  }
+
+  async names(): Promise<Fact<Names>> {
+    const { locator } = this.record;
+    if (!canShareName(this.holder, locator)) return CANNOT_HAVE;
+    const question = { old: this.#old.record.locator, name: locator, hasArrived: true };
+    return known({ hasForeignNamesake: await hasForeignNamesake(question, this.#context) });
+  }
+
+  async hash(): Promise<Fact<Purpose>> {
+    if (!this.conventions.hasFixedPurpose) return CANNOT_HAVE;
+    const wayToAnother = (wanted: string): string => wayToOtherHash(this.#old, this.#kind, this.record.locator, wanted);
+    return known({ value: this.record.hmacHash ?? 'unknown', wayToAnother });
+  }
+
+  async usage(): Promise<Fact<Purpose>> {
+    if (!this.conventions.hasFixedPurpose) return CANNOT_HAVE;
+    const wayToAnother = (): string => wayToOtherUsage(this.#old, this.#kind, this.record.locator);
+    return known({ value: kmsUsageOf(this.record) ?? 'unknown', wayToAnother });
+  }
+}
+
+/** The paddings of a key service say nothing about data in the format of another device. */
+export const showsPaddings = (old: OldKey, { device, settings }: TriedKey['holder']): boolean =>
+  device.paddingsOf !== undefined && !changesFormat(conventionsOf(old.bound.settings), conventionsOf(settings));
+
+/** The word of a device counts only if it allows no trial. */
+export async function triedPadding(context: GateContext, old: OldKey, key: TriedKey, name: string): Promise<Padding> {
+  const samples = Samples.of(context.options);
+  const result = await samples.open(key, name);
+  if (result.state !== 'unknown' || !showsPaddings(old, key.holder)) return result;
+  const shown = await samples.paddingsOf(key);
+  if (!shown?.paddings.includes(name)) return result;
+  return shown.isTried ? { state: 'opened' } : { state: 'opened', isReported: true };
+}

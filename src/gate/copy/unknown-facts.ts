@@ -1,0 +1,28 @@
+/** Decides for all needs what follows from a fact that nobody knows. */
+import type { Finding } from '../../ledger/findings.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { KeyAtRisk } from '../at-risk.ts';
+import type { CopyDescription, Unknown } from './description.ts';
+
+export interface Sought {
+  /** Names the fact, as in "the public key of a copy". */
+  readonly fact: string;
+  /** The finding if the key has to stay. */
+  readonly finding: Finding;
+}
+
+export function withoutFact(
+  { context, question, stays }: KeyAtRisk,
+  copy: CopyDescription,
+  { excuse, wayOn }: Unknown,
+  { fact, finding }: Sought,
+): Answer {
+  const isPlan = question.expected !== undefined || !context.mayUseKeys;
+  if (excuse === 'left-to-run' && isPlan) return met(stays.leftToRun());
+  if (excuse === 'unexamined' && question.loss === 'use') return notConcerned('reversible');
+  if (excuse !== 'unrecorded') return open(finding, `nothing shows ${fact} ${copy.place}; ${wayOn}`);
+
+  // Release 0.6.0 has cleared keys with such a receipt, and scripts at both sites rely on that.
+  const note = `receipts of keyferry 0.6 do not record ${fact}, so nothing has checked that ${copy.place}; to check it, ${wayOn}`;
+  return { ...met(stays.shownBy(copy, `a copy, but keyferry 0.6 has not recorded ${fact}`)), warnings: [note] };
+}
