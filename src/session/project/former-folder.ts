@@ -88,7 +88,8 @@ function linkedMoves({ project, inputs }: PlanHead, migration: Migration | undef
 
 interface Continuation {
   readonly options: SessionOptions;
-  readonly isRollback: boolean;
+  /** A cancellation finishes or undoes only the items that have begun, and then runs the block `finally`. */
+  readonly purpose: 'continue' | 'cancel' | 'rollback';
   /** The items that the command works on, unless it is a rollback. */
   readonly states: readonly ItemState[];
 }
@@ -100,7 +101,7 @@ interface Continuation {
 export async function requireOwnFolderOfRun(
   journal: Journal,
   playbook: Playbook,
-  { options, isRollback, states }: Continuation,
+  { options, purpose, states }: Continuation,
 ): Promise<void> {
   const head = journal.head().plan as PlanHead;
   const found = options.migrationFile === undefined ? usualMigration(options) : readMigration(options.migrationFile);
@@ -110,21 +111,33 @@ export async function requireOwnFolderOfRun(
 
   const project = migration === undefined ? wholeProject(head, options) : head.project;
   const items: PlanItem[] = [];
-  if (playbook.each.some(writesFiles))
-    for await (const { item } of journal.items(isRollback ? undefined : states)) items.push(item);
+  if (playbook.each.some(writesFiles)) {
+    const begun = purpose === 'cancel' ? begunItems(journal, playbook) : undefined;
+    for await (const { item } of journal.items(purpose === 'rollback' ? undefined : states))
+      if (begun === undefined || begun.has(item.index)) items.push(item);
+  }
   const plan = { head: { ...head, ...(project && { project }) }, items };
   for (const { path, former, today } of foreignWrites(plan, playbook, { options, migration })) {
     if (migration === undefined && !hasCounterpart(path, former, today)) continue;
-    // A rollback creates no folder.
-    if (isRollback && !existsSync(former)) continue;
+    // A rollback creates no folder, and a cancellation is the way on if the former folder is gone.
+    if (purpose !== 'continue' && !existsSync(former)) continue;
     const back = existsSync(former) ? `Repeat this command in ${former}.` : `Move the project back to ${former}.`;
-    const anew = `Or plan the rest again here. If the run is unfinished, first type: keyferry cancel ${journal.run}`;
+    const anew = `Or plan the rest again here. If the run is unfinished, first end it${existsSync(former) ? ' there' : ''} with: keyferry cancel ${journal.run}`;
     throw new KeyferryError(
       'usage',
       `Run ${journal.run} was started in ${former} and would write ${path}, but this project is in ${today}; nothing was done.`,
-      { hint: isRollback ? back : `${back} ${anew}` },
+      { hint: purpose === 'continue' ? `${back} ${anew}` : back },
     );
   }
+}
+
+/** Returns the items for which the run has begun to write files. */
+function begunItems(journal: Journal, { each }: Playbook): ReadonlySet<number | null> {
+  const steps = each.filter(writesFiles).map(({ id }) => id);
+  const items = new Set<number | null>();
+  for (const { entry } of journal.entries({ kinds: ['intent'], scopes: ['each'], steps }))
+    if (entry.kind === 'intent') items.add(entry.call.item);
+  return items;
 }
 
 /** A command that names no migration is typed beside the state directory, even if the migration is in a subfolder. */

@@ -134,10 +134,11 @@ export async function takeRun<Result>(
     const secrets = { secrets: 'if-given' } as const;
     const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
     const pinned = await pinnedPlaybook(plan, options);
-    // A worker has no project. A cancellation only ends what the run has begun, and is the way on in a copy.
-    if (owned.sharedWork && !isHelp && !isWorker && (!isUndoing || isMoving)) {
+    // A worker has no project.
+    if (owned.sharedWork && !isHelp && !isWorker) {
       const { requireOwnFolderOfRun } = await import('../project/former-folder.ts');
-      await requireOwnFolderOfRun(owned.journal, pinned, { options: given, isRollback: isUndoing, states });
+      const purpose = !isUndoing ? 'continue' : isMoving ? 'rollback' : 'cancel';
+      await requireOwnFolderOfRun(owned.journal, pinned, { options: given, purpose, states });
     }
     const { findMovedFiles } = await import('../project/find-moved-files.ts');
     // All machines that share a run must see its files at the same paths.

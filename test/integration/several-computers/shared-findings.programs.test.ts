@@ -134,6 +134,16 @@ test('no command continues a run in the folder of another computer', async () =>
   expect(readdirSync(join(copy.dir, 'requests'))).toContainEqual(expect.stringMatching(/\.csr$/));
 });
 
+test('a cancellation in a copy does not write the new manifest of the original', async () => {
+  const { one, journal } = await withObjection();
+  await one.migrate(4, '--allow-plaintext', ...journal);
+  const cutOver = ['migrate', '--yes', '--cut-over', ...journal];
+  expect(await killedAt(1, MAIN)(cutOver, { cwd: one.dir })).toMatchObject({ signal: 'SIGKILL' });
+  const cancel = ['cancel', 'latest', '--yes', ...journal];
+  expect(await screenOf(MigrationFixture.copyOf(one.dir), ...cancel)).toMatch(/^exit 2.*would write.*Repeat this/);
+  await one.json(0, ...cancel);
+});
+
 test('a rollback restores the files of another folder only if this migration names them', async () => {
   const { one, two, journal } = await withObjection();
   const screen = await screenOf(one, 'migrate', '--yes', '--allow-plaintext', '--cut-over', ...journal);
