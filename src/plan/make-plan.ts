@@ -25,7 +25,7 @@ import { contradictionFindings, type PlanFindings, planFindings, previewAhead } 
 import { type Limits, type PlanProgress, planItems } from './plan-items.ts';
 import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
 import { trustStatementsIn, trustWarnings, unansweredIn } from './retirement/replaced-signers.ts';
-import { switchedOffWarnings } from './retirement/switched-off-keys.ts';
+import { switchedOffWarnings, weakBackupWarnings } from './retirement/switched-off-keys.ts';
 import type { Pin } from './saved/pin.ts';
 import { emptyPlanBlocks } from './selection/missed-keys.ts';
 import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
@@ -238,6 +238,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
         (text): Warning => ({ text, cause: { code: 'open-data' } }),
       ),
       ...switchedOffWarnings({ each, items }, ledger),
+      ...weakBackupWarnings(playbook, items),
       ...(options.fingerprint
         ? []
         : [

@@ -14,6 +14,7 @@ import type { KeyEntry } from '../../ledger/entry.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
 import type { PlanItem, PlanStepLine } from '../../plan-model/model.ts';
+import type { Playbook } from '../../playbook/model.ts';
 import type { Draft } from '../draft.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { factOf } from '../steps/gated-steps.ts';
@@ -30,6 +31,9 @@ interface PlannedWork {
 const switchedOffUses = (key: KeyRecord, { uses }: KeyEntry): readonly Usage[] =>
   uses.filter((use) => key.attributes[use] === false);
 
+const writesBackup = (playbook: Playbook): boolean =>
+  playbook.finally.some(({ spec }) => spec.establishes === 'backup');
+
 interface WithoutCopy {
   readonly action: 'block' | 'skip' | 'duplicate';
   readonly reason: string;
@@ -42,7 +46,7 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
   const entry = gate.ledger.find(record);
   if (!entry?.isSwitchedOff) return null;
 
-  const isBackup = playbook.finally.some(({ spec }) => spec.establishes === 'backup');
+  const isBackup = writesBackup(playbook);
   const call = calls.find(({ step }) => factOf(step, playbook) === (isBackup ? 'packed' : 'copy'));
   if (call === undefined) return null;
   const publicKey = retiredPublicKey(call, record, gate.ledger);
@@ -95,6 +99,21 @@ function callsBeforeRetirement(
     like: { ...like, locator: { ...like.locator, fingerprint }, record: { ...record, attributes } },
     ...(isPublicKey(publicKey) && { 'public-key': { ...publicKey, traits: { ...publicKey.traits, ...traits } } }),
   }));
+}
+
+/** Without the state directory, a key that step 1 has switched off looks like one that never could encrypt. */
+export function weakBackupWarnings(playbook: Playbook, items: readonly PlanItem[]): readonly string[] {
+  if (!writesBackup(playbook)) return [];
+  const names = items.flatMap(({ action, source }) => {
+    if (action !== 'move' || source.kind !== 'key') return [];
+    const { locator, attributes } = source.record;
+    const isWeak = locator.class === 'secret' && attributes.decrypt === true && attributes.encrypt === false;
+    return isWeak ? shownName(source.record) : [];
+  });
+  if (names.length === 0) return [];
+  return [
+    `${count(names.length)} of these keys can decrypt but not encrypt, and a restored key has the same uses: ${names.join(', ')}; if a retirement has switched encryption off, switch it on and back up again`,
+  ];
 }
 
 export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger): readonly string[] {
