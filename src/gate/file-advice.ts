@@ -26,6 +26,13 @@ export function lateWrite(path: string, original: string): string {
   );
 }
 
+export function whyMissing({ manifest }: ListedFile): string {
+  return (
+    'neither the file nor its record is there, which does not show that it was deleted; mount its folder, ' +
+    `or if nobody needs the file, remove its row from ${manifest ?? 'its list'} and run migrate or reencrypt-data again`
+  );
+}
+
 /** Says how a file gets its new key. */
 export function adviceFor(
   file: ListedFile,

@@ -4,8 +4,9 @@ import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../d
 import type { FileHistory } from '../device/built-in/file-states.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
-import { adviceFor, adviceForResult, lateWrite, wayToOldFile } from './file-advice.ts';
+import { adviceFor, adviceForResult, lateWrite, wayToOldFile, whyMissing } from './file-advice.ts';
 import type { OwnedContext } from './listed-data.ts';
+import { isMissing } from './unconverted-files.ts';
 
 /** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */
 export type Reading =
@@ -71,6 +72,7 @@ export async function readingWithout(
   const state = await owner.stateOf(seen, { manifest: file.manifest, devices, key, history });
   if ('reason' in state) return { reason: state.reason };
   if (state.objection !== null) return { reason: state.objection };
+  if (isMissing(seen)) return { reason: whyMissing(file) };
   if (record === null) return { reason: `it has not been re-encrypted; ${adviceFor(file, key, context)}` };
   switch (state.name) {
     case 'unconverted':
@@ -83,8 +85,13 @@ export async function readingWithout(
       return await readingOfResult(seen, record, context);
     case 'rewritten':
       return { reader: record.result.key };
-    case 'old-again':
-      return { reason: 'it was written with the old key after its commit; run reencrypt-data and commit-data again' };
+    case 'old-again': {
+      const what = seen.isOriginal
+        ? 'it has its old content again'
+        : 'it was written with the old key after its commit';
+      const first = seen.hasOriginal ? `move ${file.path}.original away, and then ` : '';
+      return { reason: `${what}; ${first}run reencrypt-data and commit-data again` };
+    }
     case 'moved-on':
       return await readingAfterLaterMigration(file, seen, record, context);
     case 'deleted':

@@ -12,7 +12,7 @@ import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { adviceFor, otherListOf, wayToOldFile, whyNoSample } from './file-advice.ts';
+import { adviceFor, otherListOf, wayToOldFile, whyMissing, whyNoSample } from './file-advice.ts';
 import { type FirstLook, firstLook, isReadByNewKey, type Reading, readingWithout } from './file-reader.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { Copy } from './find-substitute.ts';
@@ -219,23 +219,25 @@ export class ListedData {
   /** Returns the largest file of each form, because the others have the same answer. */
   async #findUntried(serial: string): Promise<readonly Untried[]> {
     const forms = new Map<string, Untried>();
-    const add = async (file: ListedFile, substitute: string): Promise<void> => {
+    const notYet = (way: string): string => `the key in its row has not decrypted that file yet: ${way}`;
+    const add = async (file: ListedFile, why: string): Promise<void> => {
       const trial = await this.#trialOf(file);
       const form = JSON.stringify({ ...trial, size: 0 });
-      const reason = `${file.path} may need it, because the key in its row has not decrypted that file yet: ${substitute}`;
+      const reason = `${file.path} may need it, because ${why}`;
       if (trial.size > (forms.get(form)?.trial.size ?? -1))
         forms.set(form, { trial, need: { file: file.path, reason } });
     };
-    for await (const { file, named } of unconvertedFiles(serial, this.#context)) {
+    for await (const { file, named, isMissing } of unconvertedFiles(serial, this.#context)) {
       if (this.#hasLeftBothLists(file)) continue;
       const runs = switchingRuns(named?.decryption);
       const first = runs.length === 0 ? '' : `; a conversion first needs: ${rollbacksOf(runs)}`;
-      await add(file, `check that row; ${adviceFor(file, { serial }, this.#context)}${first}`);
+      const way = `check that row; ${adviceFor(file, { serial }, this.#context)}${first}`;
+      await add(file, isMissing ? whyMissing(file) : notYet(way));
     }
     for (const manifest of this.#addedRows.of(serial))
       for (const [name, files] of manifest.added)
         if (!(await this.#isOnlyNewName(name, serial)))
-          for (const file of files) await add(file, wayForAdded(manifest));
+          for (const file of files) await add(file, notYet(wayForAdded(manifest)));
     return [...forms.values()];
   }
 

@@ -10,12 +10,20 @@ export interface UnconvertedFile {
   readonly file: ListedFile;
   /** The key that its row names, if the ledger knows that key. */
   readonly named?: KeyEntry;
+  /** True if neither the file nor its record is there. */
+  readonly isMissing?: boolean;
 }
 
 export async function* unconvertedFiles(serial: string, context: OwnedContext): AsyncIterable<UnconvertedFile> {
-  for (const listed of listedOn(serial, context.ledger))
-    if (!(await wasDecrypted(listed.file, context).catch(falseIfUnreadable))) yield listed;
+  for (const listed of listedOn(serial, context.ledger)) {
+    const seen = await context.owner.observe(listed.file.path).catch(falseIfUnreadable);
+    if (seen !== false && isMissing(seen)) yield { ...listed, isMissing: true };
+    else if (seen === false || !(await wasDecrypted(listed.file, seen, context).catch(falseIfUnreadable))) yield listed;
+  }
 }
+
+/** A share that is not mounted looks like a deletion. Only a record without its file shows that the file is gone. */
+export const isMissing = ({ isThere, latest }: FileReading): boolean => !isThere && latest === null;
 
 function falseIfUnreadable(error: unknown): false {
   if (error instanceof KeyferryError && error.code === 'file-unreadable') return false;
@@ -36,9 +44,8 @@ function listedOn(serial: string, ledger: Ledger): Iterable<UnconvertedFile> {
   return files.values();
 }
 
-async function wasDecrypted({ path, manifest }: ListedFile, context: OwnedContext): Promise<boolean> {
+async function wasDecrypted({ manifest }: ListedFile, seen: FileReading, context: OwnedContext): Promise<boolean> {
   const { owner, readers = [] } = context;
-  const seen = await owner.observe(path);
   if (seen.latest === null) return await isUnchangedSinceCutOver(seen, context);
   const state = await owner.stateOf(seen, { manifest, devices: new Map([...readers, ...context.devices]) });
   if (state.objection !== null) return false;
@@ -46,12 +53,8 @@ async function wasDecrypted({ path, manifest }: ListedFile, context: OwnedContex
 }
 
 /** People can delete a record after the cut-over, and an application can then write the file with any key. */
-async function isUnchangedSinceCutOver(
-  { path, isThere }: FileReading,
-  { ledger, owner }: OwnedContext,
-): Promise<boolean> {
+async function isUnchangedSinceCutOver({ path }: FileReading, { ledger, owner }: OwnedContext): Promise<boolean> {
   if (ledger.files.placeOf(path) !== 'in-place') return false;
-  if (!isThere) return true;
   const digest = await owner.digestOf(path);
   return digest !== null && ledger.files.resultsInPlace().has(digest);
 }

@@ -57,7 +57,7 @@ export interface FileState {
 }
 
 /** The key under which a run has put a file: the serial number of its device, and its label or id. */
-export interface ResultKey extends Pick<CutOver, 'originalAt'> {
+export interface ResultKey {
   readonly serial: string;
   readonly name: string;
   /** The serial number of the device of the old key. */
@@ -157,8 +157,7 @@ export class ListedFiles {
   }
 
   noteResult(path: string, key: ResultKey): void {
-    const { serial, name, from, originalAt = this.#resultKeys.get(path)?.originalAt } = key;
-    this.#resultKeys.set(path, { serial, name, from, originalAt });
+    this.#resultKeys.set(path, key);
   }
 
   noteCutOver(path: string, result: CutOver | undefined): void {
@@ -185,7 +184,7 @@ export class ListedFiles {
         const result = this.#resultKeys.get(path);
         if (result?.from !== serial || this.placeOf(path) !== 'in-place') return undefined;
         const isNextRotation = result.serial === serial && result.name === key;
-        return isNextRotation ? undefined : { originalAt: result.originalAt, ...this.#cutOvers.get(path) };
+        return isNextRotation ? undefined : (this.#cutOvers.get(path) ?? {});
       },
     };
   }

@@ -364,8 +364,8 @@ class RunFacts {
         this.#requested.set(entry.call.item, entry.outputs ?? {});
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('result-in-place') }))
       if (entry.kind === 'outcome' && entry.outputs) {
-        const { digest, iv } = entry.outputs as CutOver;
-        this.#committed.set(entry.call.item, { digest, iv });
+        const { digest, iv, original_digest: originalDigest } = entry.outputs as Partial<Record<string, string>>;
+        this.#committed.set(entry.call.item, { digest, iv, originalDigest });
       }
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
@@ -423,18 +423,17 @@ class RunFacts {
     const undone: FilePlace = isCommit ? 'ready' : 'old';
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
-    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row, ending);
+    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
     files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
   }
 
   /** The record beside the file names the key more exactly, but people can delete that record. */
-  #noteResult(path: string, { values, newKey, modified }: FileRow, ending: Ending): void {
-    const originalAt = ending === 'done' ? Math.min(Date.parse(modified), this.#plannedAt) : undefined;
+  #noteResult(path: string, { values, newKey }: FileRow): void {
     const target = this.#record.plan.devices.find(({ role }) => role === 'target');
     const from = this.#record.plan.devices.find(({ role }) => role === 'source')?.serial;
     const name = values.new_key ?? newKey ?? values.key;
     if (target !== undefined && name !== undefined)
-      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from, originalAt });
+      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from });
   }
 
   #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {

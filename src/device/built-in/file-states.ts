@@ -57,8 +57,8 @@ export interface CutOver {
   /** The SHA-256 and the IV of the result, in hex. */
   readonly digest?: string | undefined;
   readonly iv?: string | undefined;
-  /** A time at which the old file existed, and no result did, in milliseconds since the epoch. */
-  readonly originalAt?: number | undefined;
+  /** The SHA-256 of the old file, in hex. Releases up to 0.6.1 have not recorded it. */
+  readonly originalDigest?: string | undefined;
 }
 
 export interface PlacedResult extends Pick<CutOver, 'iv'> {

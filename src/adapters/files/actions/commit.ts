@@ -29,8 +29,8 @@ import { failed, swap } from '../swap.ts';
 import { text } from './arguments.ts';
 import { whyNotRestorable } from './restore.ts';
 
-const resultOf = (path: string, { result: { algorithm, iv, sha256 } }: ReencryptionRecord): ActionResult =>
-  done({ original: originalPath(path), algorithm, iv, digest: sha256 });
+const resultOf = (path: string, { original, result: { algorithm, iv, sha256 } }: ReencryptionRecord): ActionResult =>
+  done({ original: originalPath(path), algorithm, iv, digest: sha256, original_digest: original.sha256 });
 
 const isCommitted = async (path: string, record: ReencryptionRecord): Promise<boolean> =>
   (await statIfThere(resultPath(path))) === null && (await isFile(path, record.result));
@@ -59,6 +59,7 @@ export const commitFile = fileAction({
       algorithm: text('how the new file is encrypted'),
       iv: text('the initialisation vector of the new file, in hex'),
       digest: text('the SHA-256 of the encrypted new file, in hex'),
+      original_digest: text('the SHA-256 of the encrypted old file, in hex'),
     },
   },
   preview: (connection, { path: file, sha256 = '' }) => (file === undefined ? [] : findings(file, sha256, connection)),
@@ -117,6 +118,10 @@ async function findings(path: string, sha256: string, plan: KekRun): Promise<rea
   if (state === 'none') {
     if (record === null)
       return [block('it has no result yet; run reencrypt-data first, or rewrap-data-keys for a data key')];
+    if (file.isOriginal && file.hasOriginal && !file.hasResult)
+      return [
+        block(`it has its old content again; move ${originalPath(path)} away, and run ${playbookFor(record)} again`),
+      ];
     return (await isFile(resultPath(path), record.result))
       ? [block(`it has changed since it was re-encrypted; run ${playbookFor(record)} again`)]
       : [block(`its result is not complete; run ${playbookFor(record)} again`)];

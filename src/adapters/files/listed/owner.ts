@@ -97,12 +97,15 @@ export class ListedFileOwner implements FileStates {
     // A row in a replaced version of the new manifest matters only for a file that no record describes.
     const lateRow =
       manifest !== null && state === 'none' ? this.#keptRows.rowOf(file.path, `${manifest}.new`) : undefined;
+    const newManifest = manifest === null ? null : this.manifestAt(`${manifest}.new`);
+    const newRows = this.#newRowsOf(file.path, manifest);
     const seen: Observation = {
       file,
       manifest,
       rows: cells === undefined ? this.rowsOf(file.path, manifest) : [{ values: cells, problem: null }],
-      newRows: this.#newRowsOf(file.path, manifest).concat(lateRow ?? []),
-      hasNewManifest: manifest !== null && this.manifestAt(`${manifest}.new`)?.isReadable === true,
+      newRows: newRows.concat(lateRow ?? []),
+      hasNewManifest: newManifest?.isReadable === true,
+      whyNewRowIsUnknown: newRows.length === 0 ? (newManifest?.problem ?? null) : null,
       hasMovedOn: record !== null && key !== undefined && isFormerKey(record, key),
     };
     const objection = await objectionTo(seen, question);
@@ -125,7 +128,7 @@ export class ListedFileOwner implements FileStates {
     return this.#keptRows.lateWritesIn(manifest);
   }
 
-  /** The cut-over and the gate themselves refuse a new manifest that cannot be read. */
+  /** A manifest that cannot be read gives no rows, which does not show that it has none. */
   #newRowsOf(path: string, manifest: string | null): readonly ListedRow[] {
     const index = manifest === null ? null : this.manifestAt(`${manifest}.new`);
     return index?.isReadable ? index.rowsOf(path) : [];

@@ -12,13 +12,15 @@ export interface Observation {
   readonly newRows: readonly ListedRow[];
   /** False if that manifest is missing or cannot be read. */
   readonly hasNewManifest: boolean;
+  /** The mistake in that manifest, if it may hide a row of the file. */
+  readonly whyNewRowIsUnknown: string | null;
   /** True if the file has left the old key, and a later migration has converted it again. */
   readonly hasMovedOn: boolean;
 }
 
 /**
  * Says who has written a file that was cut over, and that no record describes. `cut-over`: a journal has its digest.
- * `untried`: the new device cannot try its key on this file. `two-rows`: the old key has, but its IV is in doubt.
+ * `untried`: the new device cannot try its key on this file. `two-rows`: the new manifest puts its IV in doubt.
  * `old-row`: the new key has, with an IV that only the old manifest knows.
  * `renamed`: its row is that of a file which was cut over and is gone.
  */
@@ -31,7 +33,7 @@ export interface Proofs {
 }
 
 export function stateFrom(seen: Observation, { objection, writer }: Proofs): FileState {
-  const { path, current, isThere, hasResult, hasOriginal } = seen.file;
+  const { path, current, isThere, isOriginal, hasResult, hasOriginal } = seen.file;
   const inDoubt = (reason: string): FileState => ({ name: 'in-doubt', reason, objection });
 
   if (seen.hasMovedOn) return { name: 'moved-on', objection };
@@ -44,6 +46,8 @@ export function stateFrom(seen: Observation, { objection, writer }: Proofs): Fil
     if (!hasOriginal) return { name: 'deleted', objection };
     return inDoubt(`only ${originalPath(path)} is left of it; put the file back, or delete both if nobody needs them`);
   }
+  // A backup can bring the old content back after the cut-over.
+  if (isOriginal && hasOriginal && !hasResult) return { name: 'old-again', objection };
   if (writer === null) return { name: 'unconverted', objection };
   if (writer === 'old-key') return { name: 'old-again', objection };
   if (writer === 'two-rows') return inDoubt(withTwoRows(seen));
@@ -65,6 +69,8 @@ function withoutNewRow(seen: Observation): string {
 }
 
 function withTwoRows(seen: Observation): string {
+  if (seen.whyNewRowIsUnknown !== null)
+    return `${newManifestOf(seen)} may give it another key or IV than its row, and has a mistake (${seen.whyNewRowIsUnknown}); correct that manifest`;
   return (
     `it has been written, and ${newManifestOf(seen)} gives it another key or IV than its row; ` +
     `a conversion goes by its row, so write the right values there, and ${withoutNewRow(seen)}`

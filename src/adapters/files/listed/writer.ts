@@ -4,9 +4,8 @@
  */
 
 import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
-import type { Cells, CutOver, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
+import type { Cells, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
 import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
 import { formOf } from './file-form.ts';
 import { FoundFile } from './found-file.ts';
 import { hasRowOfVanishedFile, isResultOfOtherPath } from './renamed-files.ts';
@@ -33,9 +32,11 @@ export const takesIvFromRow = ({ iv, isIvInFront }: Encryption): boolean => iv !
 
 const ivIn = (cells: Cells | undefined): string => cells?.iv?.toLowerCase() ?? '';
 
-/** True if an application has written another key or IV into the new manifest, which a conversion would erase. */
+/** True if the new manifest may have another key or IV from an application, which a conversion would erase. */
 function hasRivalRow(seen: Observation, { history }: StateQuestion, record: ReencryptionRecord): boolean {
-  const [row, newRow] = [cellsIn(seen.rows), cellsIn(seen.newRows)];
+  if (seen.whyNewRowIsUnknown !== null) return true;
+  // A row with a mistake can still hold the only copy of an IV.
+  const [row, newRow] = [cellsIn(seen.rows), seen.newRows.at(-1)?.values];
   if (newRow === undefined || history?.wasListedAs(seen.file.path, newRow)) return false;
   if (newRow.key === row?.key && ivIn(newRow) === ivIn(row)) return false;
   const isRecorded = (version: Encryption): boolean =>
@@ -118,11 +119,13 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
   const row = cellsIn(seen.rows);
   if (row === undefined) return null;
   const cutOver = history.cutOverFrom(path, row.key ?? '');
-  if (cutOver?.digest !== undefined && (await new FoundFile(path).digest()) === cutOver.digest) return 'cut-over';
+  const digest = cutOver === undefined ? null : await new FoundFile(path).digest();
+  if (digest === cutOver?.digest) return 'cut-over';
   if (cutOver === undefined && history.resultsInPlace().size > 0 && !(await failsIfWrong(path, row))) {
     if (await isResultOfOtherPath(path, row, history)) return 'cut-over';
     if (hasRowOfVanishedFile(row, history)) return 'renamed';
   }
+  if (seen.whyNewRowIsUnknown !== null) return (await failsIfWrong(path, row)) ? null : 'two-rows';
   // People say that a file is old by removing both its record and its new row. A lost manifest says nothing.
   const newRow = seen.hasNewManifest ? seen.newRows.at(-1)?.values : cutOver && { ...row, iv: cutOver.iv ?? '' };
   if (newRow === undefined) return null;
@@ -133,15 +136,10 @@ async function withoutRecord(seen: Observation, question: StateQuestion, history
 
   const isEdited = cutOver === undefined ? history.wasListedAs(path, row) : ivIn(newRow) !== cutOver.iv;
   if (isEdited) return 'unknown';
-  if (cutOver !== undefined && (await isPutBack(path, cutOver))) return 'old-key';
+  // A person has renamed `NAME.original` back. Its times prove nothing, because a rewritten file can keep them.
+  if (digest === cutOver?.originalDigest) return 'old-key';
   // A data key looks random under every key.
   return history.isDataKey ? 'unknown' : await byTrial(path, { row, newRow }, question, history);
-}
-
-/** True if a person has renamed `NAME.original` back. All later versions were created after that file. */
-async function isPutBack(path: string, { originalAt }: CutOver): Promise<boolean> {
-  const createdAt = Number((await statIfThere(path))?.birthtimeMs);
-  return createdAt > 0 && originalAt !== undefined && createdAt <= originalAt;
 }
 
 /** If the key of the new row provably does not read the file, a conversion makes nothing unreadable. */
@@ -169,9 +167,13 @@ function isSameEncryption(one: Cells, other: Cells, { isDataKey }: FileHistory):
   return columns.every((name) => one[name]?.toLowerCase() === other[name]?.toLowerCase());
 }
 
+/** These services refuse a wrong key. A row needs no algorithm only if its key belongs to one of them. */
+const OF_SERVICE = /^(?:aws-kms.*|vault-transit)?$/;
+
 /** True if the conversion itself refuses a file that its row does not describe. */
 export async function failsIfWrong(path: string, { algorithm = '', sha256 }: Cells): Promise<boolean> {
   if (sha256 !== undefined) return true;
-  const { algorithms } = await formOf(path, { algorithm });
+  const { algorithms, isCms } = await formOf(path, { algorithm });
+  if (algorithms.length === 0) return isCms !== true && OF_SERVICE.test(algorithm);
   return algorithms.every((name) => name === 'aes-gcm' || dataKeyAlgorithm(name)?.isAuthenticated);
 }
