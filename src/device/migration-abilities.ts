@@ -24,16 +24,21 @@ export const canReencryptFiles = (from: DeviceKind, to: DeviceKind): boolean => 
 /** True if keyferry can copy the certificates, public keys and data objects that no key takes along. */
 export const canCopyObjects = (from: DeviceKind, to: DeviceKind): boolean => isToken(from) && isToken(to);
 
-/** Records and the receipts of release 0.6 name only the adapter. A test compares this table with the adapters. */
-const RECORDED_CONVENTIONS: Readonly<Record<string, Conventions>> = {
-  cloudhsm: { hasUsers: true },
-  kms: { hasFixedPurpose: true, mayLoseImports: true, ciphertextFormat: 'kms' },
-  vault: { ciphertextFormat: 'vault' },
-};
+/**
+ * Repeats what adapters declare, for places that have only the name of one: records, the receipts of release 0.6, and
+ * an adapter that extends one which is not loaded. A test compares this table with the adapters.
+ */
+const RECORDED_CONVENTIONS: ReadonlyMap<string | undefined, Conventions> = new Map([
+  ['cloudhsm', { hasUsers: true }],
+  ['kms', { hasFixedPurpose: true, mayLoseImports: true, ciphertextFormat: 'kms', certificates: 'none' }],
+  ['vault', { ciphertextFormat: 'vault', certificates: 'one-chain' }],
+]);
+
+export const inheritedConventions = (base: string | undefined): Conventions | undefined =>
+  RECORDED_CONVENTIONS.get(base);
 
 export function recordedConventions(device: DeviceKind): DeviceConventions {
-  const conventions = Object.hasOwn(RECORDED_CONVENTIONS, device.adapter) ? RECORDED_CONVENTIONS[device.adapter] : {};
-  return { ...conventions, ...(isToken(device) && { isToken: true }) };
+  return { ...RECORDED_CONVENTIONS.get(device.adapter), ...(isToken(device) && { isToken: true }) };
 }
 
 /** True if an AES key on the device `to` cannot decrypt what it has encrypted on the device `from`. */

@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { AdapterSpec, DeviceSettings, NamedAdapter, RemoteHost } from '../device/adapter.ts';
 import { isContract } from '../device/kit/contracts.ts';
+import { inheritedConventions } from '../device/migration-abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { suggestion } from '../schema/nearest.ts';
 import { ANYTHING, type ObjectShape, optional, path, required, type Shape } from '../schema/shape.ts';
@@ -232,7 +233,7 @@ function readDevice(
   // Paths on another host are checked there.
   const { path: _, ...withoutPaths } = check;
   const values = checkShape(settings, shape, remote === undefined ? check : withoutPaths);
-  const { provides, conventions = adapters[adapter.extends ?? '']?.conventions } = adapter;
+  const { provides, conventions = inheritedConventions(adapter.extends) } = adapter;
   const found = {
     name,
     adapter: adapterName,
