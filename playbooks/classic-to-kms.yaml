@@ -19,6 +19,7 @@ inputs:
   prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
+  compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }
   administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
   users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
@@ -59,6 +60,7 @@ each:
       users: "${{ inputs.users }}"
       tags: "${{ inputs.tags }}"
       multi-region: "${{ inputs.multi_region }}"
+      compare-material: "${{ inputs.compare_material }}"
   # The partition supports OAEP only with SHA-1. This is safe, because OAEP does not need a hash that resists collisions.
   - id: parameters
     do: account.get-import-parameters

@@ -18,6 +18,7 @@ inputs:
   prefix: { type: string, default: "", description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
+  compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }
   usage:
     type: string
     enum: [none, SIGN_VERIFY, ENCRYPT_DECRYPT, KEY_AGREEMENT]
@@ -69,6 +70,7 @@ each:
       users: "${{ inputs.users }}"
       tags: "${{ inputs.tags }}"
       multi-region: "${{ inputs.multi_region }}"
+      compare-material: "${{ inputs.compare_material }}"
   - id: parameters
     do: target.get-import-parameters
     with:

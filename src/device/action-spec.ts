@@ -119,6 +119,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
   readonly followsNewName?: true;
   /** The new key gets one usage for ever. The action finds the choice of a list of keys in `like.listedUsage`. */
   readonly fixesUsage?: true;
+  /** True if the action finds the key of `like` in a key service by `like.preparedKey` and `like.recordedKey`. */
+  readonly followsTies?: true;
   /** True if the action reads the whole content of a file in plaintext. People then wait for bytes, not for files. */
   readonly readsContent?: true;
   /** True if the action can take certificates, public keys and data objects of their own in place of keys. */

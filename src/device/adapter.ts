@@ -248,7 +248,7 @@ export interface Finding {
   readonly outputs?: Outputs;
   /** For a `duplicate` with the name of a successor: how that key is weaker than a new one, such as `is exportable`. */
   readonly weakness?: string | undefined;
-  /** Advice on getting another successor than this `duplicate`. Set it if a new name alone would not give one. */
+  /** Advice on getting another key than this `duplicate`. Set it if a new name alone would not give one. */
   readonly wayToAnother?: string | undefined;
   /** For `note`: the name of the new key, if the device accepts it although another key has this label and id. */
   readonly sharedName?: Locator;
@@ -280,7 +280,7 @@ export interface Finding {
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
   readonly isRoutine?: true;
-  /** For a `note` about a change of an attribute: a sentence that says why this device cannot take it back. */
+  /** For a `note` about a change of a key: a sentence that says why this device cannot take it back. */
   readonly whyFinal?: string;
   /**
    * Set if the mechanism is the cause of a `block`: the reason without its advice to use another mechanism, which the

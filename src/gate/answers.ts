@@ -12,6 +12,7 @@ export const CAUSES = {
   'cannot-decrypt': 'it cannot decrypt',
   'cannot-sign': 'it is no private key that signs',
   'no-fixed-hash': 'it has no copy or successor in AWS KMS that is an HMAC key',
+  'no-prepared-key': 'no list names a prepared key for it in AWS KMS',
   'no-listed-usage': 'no list chooses a usage for it in AWS KMS',
   'no-certificate': 'its device has no certificate for it',
   'certificates-stay': 'its certificates stay on the old device',

@@ -15,6 +15,7 @@ import { listedFiles } from './needs/listed-files.ts';
 import { listedUsage } from './needs/listed-usage.ts';
 import { objections } from './needs/objections.ts';
 import { ownName } from './needs/own-name.ts';
+import { preparedKey } from './needs/prepared-key.ts';
 import { readableRecords } from './needs/readable-records.ts';
 import { serviceMaterial } from './needs/service-material.ts';
 import { trust } from './needs/trust.ts';
@@ -74,6 +75,12 @@ export const NEEDS = {
     blocks: [...WITH_SUBSTITUTE, ...PLANNED, 'rollback', 'clean-up'],
     warns: BARE,
     judge: keyItself,
+  }),
+  'kms-key': need({
+    title: 'the KMS key in its row',
+    blocks: WITH_SUBSTITUTE,
+    warns: [],
+    judge: preparedKey,
   }),
   'kms-usage': need({
     title: 'the usage in its row',

@@ -317,6 +317,12 @@ export interface KeyRef {
   readonly listedHash?: string;
   /** The usage that a list of keys chooses for the key in AWS KMS. */
   readonly listedUsage?: string;
+  /** The existing key in AWS KMS that gets the material of this key, as the column `kms-key` names it. */
+  readonly preparedKey?: string;
+  /** The alias in that column, if the row names the prepared key by an alias. */
+  readonly listedAlias?: string;
+  /** The key in AWS KMS that earlier runs have recorded for this key. It counts even without its tags. */
+  readonly recordedKey?: RecordedKey;
   /** The choice of the plan for `mechanism: auto`. A device uses one of its fallbacks only if it stands here. */
   readonly plannedMechanism?: string;
   /** An import into a rotated key sets this to the id of the imported material, unless that is the current one. */
@@ -325,6 +331,16 @@ export interface KeyRef {
   readonly isTried?: true;
   /** Only in previews: the attributes that earlier steps of the run will have changed. */
   readonly changes?: KeyAttributes;
+}
+
+export interface RecordedKey {
+  readonly id: string;
+  /** Says whether the source key is the one for which the runs have recorded that key. See recognise-key.ts. */
+  readonly source: 'same' | 'other' | 'perhaps';
+  /** True if a run has only begun to import into a prepared key, which may therefore still be empty. */
+  readonly isUnfinished?: true | undefined;
+  /** The label, in hex, that the source key had then. Absent if it still has that label. */
+  readonly formerLabel?: string | undefined;
 }
 
 /** A part that is absent stays as it is on the source. */

@@ -95,6 +95,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   listedHashOf(key: NamedObject): string | undefined;
   /** Returns the usage in the column `kms-usage` of the row of this key. */
   listedUsageOf(key: NamedObject): string | undefined;
+  /** Returns the cell in the column `kms-key` of the row of this key. */
+  preparedCellOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
   statementFor(key: Locator): string | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */

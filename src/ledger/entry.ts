@@ -119,6 +119,13 @@ export interface Outcome extends Dated {
   readonly reason: string | null;
 }
 
+/** See prepared-keys.ts. */
+export interface PreparedKey {
+  readonly id: string;
+  /** The id or the alias by which the list has named it. */
+  readonly name?: string | undefined;
+}
+
 /** A named person leaves the object behind. */
 export interface Decision {
   readonly by: string;
@@ -270,6 +277,8 @@ export class KeyEntry {
   declare requestFile: { readonly by: Witness; readonly path: string } | undefined;
   /** The hash that a list of keys named when the key got its copy or successor. */
   declare listedHash: string | undefined;
+  /** The prepared keys in AWS KMS into which runs were to import this key, oldest first. */
+  declare preparedKeys: readonly PreparedKey[] | undefined;
   /** When the copy expires according to the newest check, in milliseconds since the epoch. */
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */

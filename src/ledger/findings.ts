@@ -113,6 +113,12 @@ const TABLE = {
     task: 'guessed-hash',
   },
   'other-hash': { ...PENDING, words: 'on NEW, but with ANOTHER HMAC HASH', hasSuccessor: true, task: 'other-hash' },
+  'not-prepared-key': {
+    ...PENDING,
+    words: 'on NEW, but in ANOTHER KMS KEY',
+    hasSuccessor: true,
+    task: 'not-prepared-key',
+  },
   'other-usage': { ...PENDING, words: 'on NEW, but with ANOTHER USAGE', hasSuccessor: true, task: 'other-usage' },
   unconfirmed: { ...FAULT, words: 'packed, without a recent receipt', task: 'decision' },
   denied: { ...FAULT, words: 'packed, but the other site CANNOT CONFIRM its copy', task: 'decision' },

@@ -39,6 +39,7 @@ import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
 import type { MovedManifest } from './moved-manifest.ts';
 import { addProofOfStep, endPairProof } from './pair-proofs.ts';
+import { addPreparedKey } from './prepared-keys.ts';
 import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
@@ -463,6 +464,7 @@ class RunFacts {
     }
     if (entry.arrivals.length > 0 && hasKeptItsCopy(this.#record, stored)) return;
     if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
+    addPreparedKey(entry, stored.item);
     this.#addArrival(item);
     this.#addFiles(item);
     this.#addRetirement(item);

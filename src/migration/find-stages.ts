@@ -23,7 +23,7 @@ import { ROUTES } from '../playbook/shipped.ts';
 import { isReplacing, replacingStageOf, STAGE_NAMES, STAGES, type StageName } from '../playbook/stages.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
 import type { Task } from '../standing/tasks.ts';
-import { blockedKeys } from './blocked-keys.ts';
+import { type LateRoutes, lateRoutes } from './blocked-keys.ts';
 import { requireOtherDevices } from './check/check-old-device.ts';
 import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
 import { cloningNotes } from './cloned-keys.ts';
@@ -107,7 +107,7 @@ export async function findKeyStages(
   const along = versionsAlong(work, records, isChosen);
   const chosen = survey.keys.filter(({ record }) => isChosen(record));
   const own = chosen.filter(({ record }) => !along.has(record));
-  const blocked = await blockedKeys(work, own, listed);
+  const { blocked, playbooks } = await lateRoutes(work, own, { listed, ledger });
   const isBlocked = ({ record }: SurveyedKey): boolean => blocked.size > 0 && blocked.has(locatorName(record.locator));
   const unplanned = new Map(
     own
@@ -134,7 +134,8 @@ export async function findKeyStages(
   const job = replacedPairs.length === 0 ? undefined : await import('./due-requests.ts');
   const requests = await job?.dueRequests(work, replacedPairs, { ledger, listed });
   // A plan file has its own stages.
-  const stages = options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked });
+  const stages =
+    options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked, playbooks });
   return {
     stages: [...stages, ...(requests?.stages ?? [])],
     dueRequests: requests?.labels ?? [],
@@ -243,17 +244,24 @@ async function keyStages(
     listed,
     ledger,
     isBlocked,
-  }: Pick<FoundStages, 'listed'> & {
-    isBlocked(key: SurveyedKey): boolean;
-    readonly ledger: Ledger;
-    readonly along: ReadonlySet<KeyRecord>;
-  },
+    playbooks,
+  }: Pick<FoundStages, 'listed'> &
+    Pick<LateRoutes, 'playbooks'> & {
+      isBlocked(key: SurveyedKey): boolean;
+      readonly ledger: Ledger;
+      readonly along: ReadonlySet<KeyRecord>;
+    },
 ): Promise<readonly Stage[]> {
   const { migration } = work;
+  const latePlaybook = ({ record }: SurveyedKey): string | undefined => {
+    const late = playbooks.size === 0 ? undefined : playbooks.get(locatorName(record.locator));
+    return late !== undefined && migration.playbooks?.move !== undefined ? STAGES.move.playbook : late;
+  };
   const groups = groupBy(keys, (key) =>
     along.has(key.record)
       ? undefined
       : (playbookForAnother(work, key, ledger) ??
+        latePlaybook(key) ??
         playbookFor(work, key) ??
         playbookToComplete(work, key, listed, ledger)),
   );

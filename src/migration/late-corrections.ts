@@ -5,6 +5,7 @@ import { firstNames } from '../encoding/wording.ts';
 import { type KeyRecord, labelText, locatorName, shownName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import { isPreparedKey } from '../ledger/prepared-keys.ts';
 import { rollbacksOf } from '../ledger/way-back.ts';
 import { addTo } from '../lists-by-key.ts';
 import { type Listing, listedUsageIn, namedSuccessorIn } from '../plan-model/key-list.ts';
@@ -47,6 +48,8 @@ export function lateCorrections(
     if (arrival.kind === 'successor' && (isGone || asksForAnother(work, record, arrival))) continue;
     const label = givenLabel(arrival, record);
     const listing = listed?.get(locatorName(record.locator));
+    // A prepared key has the names and the rights that people have given it.
+    if (isPreparedKey(ledger.find(record), arrival.locator.id)) continue;
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
     if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))

@@ -66,6 +66,8 @@ export function itemLine(item: PlanItem): string {
             wave: item.source.wave,
             columns: item.source.columns,
             listedUsage: item.source.listedUsage,
+            preparedKey: item.source.preparedKey,
+            recordedKey: item.source.recordedKey,
           }
         : {
             kind: 'file',

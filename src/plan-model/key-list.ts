@@ -2,6 +2,7 @@
 import { readHash } from '../keys/hmac-hash.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../keys/key-record.ts';
+import { type KmsKeyName, readKmsKeyName } from '../keys/kms-key-name.ts';
 import { KMS_USAGES, type KmsUsage, readKmsUsage } from '../keys/kms-usage.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 
@@ -11,7 +12,7 @@ export interface Listing {
   readonly wave?: string | undefined;
   /** The cells of the columns that keyferry does not know, such as the owner, by their titles. */
   readonly columns?: Readonly<Record<string, string>> | undefined;
-  /** The place of the row, if it has a `kms-usage`, for the messages of a new plan. No plan file stores it. */
+  /** The place of the row, if it has a `kms-usage` or `kms-key`, for messages. No plan file stores it. */
   readonly place?: string | undefined;
 }
 
@@ -103,6 +104,40 @@ export function usageMistake(cell: string): { readonly problem: string; readonly
 
 export const listedUsageIn = ({ columns }: Listing): KmsUsage | undefined =>
   columns && readKmsUsage(Object.entries(columns).find(([title]) => isUsageColumn(title))?.[1]);
+
+export const PREPARED_COLUMN = 'kms-key';
+
+export const isPreparedColumn = (title: string): boolean => /^kms[\s_-]*key$/i.test(title);
+
+export const resemblesPreparedColumn = (title: string): boolean =>
+  /^(aws[\s_-]*)?kms[\s_-]*(keys?|(key[\s_-]*)?(id|arn|alias))$/i.test(title);
+
+/** Returns the cell that names the prepared key in AWS KMS. */
+export const preparedCellIn = ({ columns }: Listing): string | undefined =>
+  columns && Object.entries(columns).find(([title]) => isPreparedColumn(title))?.[1];
+
+export const preparedNameIn = (listing: Listing): KmsKeyName | undefined =>
+  readKmsKeyName(preparedCellIn(listing) ?? '');
+
+/** Returns a function that gets the cells of that column from top to bottom, and answers like `usageMistake`. */
+export function preparedCellChecker(): (cell: { text: string; line: number }) => ReturnType<typeof usageMistake> {
+  const lines = new Map<string, number>();
+  return ({ text, line }) => {
+    const { name } = readKmsKeyName(text) ?? {};
+    if (name === undefined)
+      return {
+        problem: `${text} is no name of a KMS key`,
+        hint: 'write its id, its ARN or alias/NAME, or empty the cell',
+      };
+    if (lines.has(name))
+      return {
+        problem: `row ${lines.get(name)} names the KMS key ${name} too`,
+        hint: 'prepare one KMS key for each key',
+      };
+    lines.set(name, line);
+    return null;
+  };
+}
 
 function statementUnder(
   { columns = {} }: Listing,

@@ -6,7 +6,7 @@ import type { BoundDevice, Trust } from '../device/adapter.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import { type KeyRecord, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, type RecordedKey, shownName } from '../keys/key-record.ts';
 import type { KmsUsage } from '../keys/kms-usage.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
@@ -19,9 +19,10 @@ import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`, and format 3 has `listedUsage`, which an earlier release would ignore.
+ * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey` and `recordedKey`. An earlier release
+ * would ignore these fields.
  */
-export const PLAN_FORMAT = 3;
+export const PLAN_FORMAT = 4;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
 
@@ -76,6 +77,10 @@ export interface PlanItem {
         readonly mechanism?: string;
         /** The cell under `kms-usage`. Absent if the plan creates no keys in AWS KMS. */
         readonly listedUsage?: KmsUsage;
+        /** The id of the prepared key in AWS KMS. An alias in the list may point elsewhere when the plan runs. */
+        readonly preparedKey?: string;
+        /** See `KeyRef`. Only items that move have it. */
+        readonly recordedKey?: RecordedKey;
       })
     | {
         readonly kind: 'file';
@@ -199,7 +204,7 @@ export interface PlanApproval {
 
 /** Everything in a plan except its items. */
 export interface PlanHead extends StoredWarnings {
-  readonly format: 1 | 2 | typeof PLAN_FORMAT;
+  readonly format: 1 | 2 | 3 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
   readonly digest: string;

@@ -21,7 +21,7 @@ import { isKeyRef, shownName } from '../keys/key-record.ts';
 import { isTooLongToTry } from '../keys/trial.ts';
 import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 import { groupBy } from '../lists-by-key.ts';
-import { namedSuccessorIn } from '../plan-model/key-list.ts';
+import { namedSuccessorIn, preparedCellIn } from '../plan-model/key-list.ts';
 import type { PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
@@ -40,6 +40,7 @@ import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts'
 import { withChanges } from './steps/preview-changes.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
 import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { isPreparedKeyUnproven, tieToServiceKeys } from './target/service-keys.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
 import { unprovenKeyFinding } from './target/unproven-keys.ts';
 import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
@@ -74,7 +75,7 @@ export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   readonly note?: string | undefined;
   /** Why the item needs no step, even if it has a problem. */
   readonly done?: string | undefined;
-  /** For files that a manifest lists, and keys with a `kms-usage`: the row, for example `files.csv:12`. */
+  /** For files that a manifest lists, and keys with a choice for AWS KMS: the row, for example `files.csv:12`. */
   readonly place?: string | undefined;
 }
 
@@ -205,6 +206,7 @@ async function previewGroup<Item extends Candidate>(
     });
     await findEarlierCopies(asked, context);
     await findCopiesOfRetired(asked, context);
+    await tieToServiceKeys(asked.filter(isOpen), context);
     await previewItems(asked, context);
     const skipped = asked.filter(({ action }) => action === 'skip');
     await inParallel(skipped, keysAtOnce(context.devices.values()), (draft) => noteRefutation(draft, context));
@@ -267,7 +269,8 @@ function draftOf(
     { mechanism, ...source },
     isTried && !isTooLongToTry(source.record),
   );
-  return { ...newDraft({ inputs, steps, key }, source.record), namedSuccessor: namedSuccessorIn(source), changedKeys };
+  const cells = { namedSuccessor: namedSuccessorIn(source), preparedCell: preparedCellIn(source) };
+  return { ...newDraft({ inputs, steps, key }, source.record), ...cells, changedKeys };
 }
 
 /**
@@ -458,8 +461,9 @@ export async function previewEach(
   }
   for (const draft of drafts) {
     if (draft.there === null || draft.action !== 'move') continue;
-    if (draft.missing.length === 0 && lacksProof(draft, context))
-      Object.assign(draft, { isUnproven: true, missing: ['no run has proved its material'] });
+    if (draft.missing.length === 0 && lacksProof(draft, context)) draft.isUnproven = true;
+    if (context.repeatsProofs === true && isPreparedKeyUnproven(draft, context)) draft.isUnproven = true;
+    if (draft.isUnproven && draft.missing.length === 0) draft.missing = ['no run has proved its material'];
     if (draft.missing.length === 0) conclude(draft, 'duplicate', draft.there);
     else addOnce(draft.notes, `${draft.there}; this run finishes it: ${draft.missing.join(', ')}`);
   }

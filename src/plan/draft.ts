@@ -19,6 +19,8 @@ export interface Draft {
   readonly record: KeyRecord | null;
   /** The name of the key that must become the successor; see named-successors.ts. */
   namedSuccessor?: string | undefined;
+  /** The cell under `kms-key`; see service-keys.ts. */
+  preparedCell?: string | undefined;
   /** `move` until a finding changes it. */
   action: 'move' | 'skip' | 'block' | 'duplicate';
   readonly reasons: string[];

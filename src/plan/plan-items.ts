@@ -25,6 +25,8 @@ import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
 import { unusedColumnNotes, withListedUsages } from './target/listed-usages.ts';
 import { withNamedSuccessors } from './target/named-successors.ts';
 import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-names.ts';
+import { withPreparedRows } from './target/prepared-rows.ts';
+import { tiesToStore } from './target/service-keys.ts';
 import { withOwnIds } from './target/successor-ids.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
@@ -119,6 +121,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
   const mechanism = action === 'move' ? draft.scope.key?.mechanism : undefined;
   // All candidates stay in memory until the plan is complete, so the item shares the object of its candidate.
   if (mechanism !== undefined) Object.assign(source, { mechanism });
+  Object.assign(source, tiesToStore(draft));
   const index = previous === undefined ? 0 : previous.index + 1;
   const notes = shared(draft.notes, previous?.notes);
   const text = reasons.join('; ').replaceAll('.; ', '; ');
@@ -235,10 +238,8 @@ async function keyCandidates(
     blocks.push('this playbook cannot give new names; take them out of the list');
   if (over.isObjects) return { candidates, warnings, blocks };
   const present = keys.map(({ record }) => record);
-  const named = await withOwnIds(await withNamedSuccessors(withListedUsages(candidates, context), context), context, {
-    present,
-    pin,
-  });
+  const chosen = await withPreparedRows(withListedUsages(candidates, context), context);
+  const named = await withOwnIds(await withNamedSuccessors(chosen, context), context, { present, pin });
   return {
     blocks,
     notes: unusedColumnNotes(candidates, context),

@@ -90,6 +90,7 @@ const OWN_WAITS: readonly TaskKind[] = [
   'way-back',
   'other-hash',
   'other-usage',
+  'not-prepared-key',
   'guessed-hash',
   'uses',
   'changed-certificates',

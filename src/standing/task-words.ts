@@ -67,6 +67,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'lost-restrictions': (task, migration) =>
     `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
   'other-hash': (task, { to }) => `On ${to.name}, the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
+  'not-prepared-key': (task, { to }) =>
+    `On ${to.name}, the KMS key of ${which(task, 'key')} is not the one under kms-key.`,
   'other-usage': (task, { to }) => `On ${to.name}, the usage of ${which(task, 'key')} is not the one under kms-usage.`,
   'guessed-hash': (task, { to }) =>
     `The hash of ${which(task, 'HMAC key')} on ${to.name} is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,

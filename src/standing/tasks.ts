@@ -29,6 +29,7 @@ const KINDS = {
   'lost-certificates': { who: 'owners', wait: 'decision' },
   'lost-restrictions': { who: 'owners', wait: 'decision' },
   'other-hash': { who: 'operator', wait: 'decision' },
+  'not-prepared-key': { who: 'operator', wait: 'decision' },
   'other-usage': { who: 'operator', wait: 'decision' },
   'guessed-hash': { who: 'owners', wait: 'decision', isStatement: true },
   uses: { who: 'owners', wait: 'uses', isStatement: true },

@@ -141,6 +141,18 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     blocks: [...CLAIMED, ...BARE, ...PLANNED],
   },
   {
+    need: 'kms-key',
+    name: 'its row names another KMS key than its successor',
+    prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 32, isExportable: false }])),
+    spoil(fixture) {
+      fixture.write('keys.csv', `label,kms-key\n${OLD_KEY},alias/prepared\n`);
+      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Anna" }');
+    },
+    arrival: 'successor',
+    says: /but its kms-key is alias\/prepared/,
+    blocks: CLAIMED,
+  },
+  {
     need: 'kms-usage',
     name: 'its row asks for another usage than its successor in AWS KMS has',
     prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 32, isExportable: false }])),

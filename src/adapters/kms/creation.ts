@@ -64,6 +64,11 @@ export const CREATION_INPUT = object({
       'Whether the key is a multi-Region primary key. any: a new key is none, and an existing key may be one. This is the default',
   }),
   alias: optional(aliasShape),
+  'compare-material': optional({
+    kind: 'boolean',
+    description:
+      'true: a key in the column kms-key may have material that nothing can compare before the run. AWS KMS refuses the import if that is other material',
+  }),
 });
 export type CreationArguments = LastingArgsOf<typeof CREATION_INPUT>;
 

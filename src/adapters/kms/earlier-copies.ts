@@ -5,34 +5,42 @@
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRef, Locator } from '../../keys/key-record.ts';
+import type { KeyRef, Locator, RecordedKey } from '../../keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
+import type { CatalogEntry } from './key-catalog.ts';
 import { isPendingDeletion, isReplica, labelOf, locatorOf } from './key-model.ts';
-import { GIVEN_UP_TAG, successorDigest } from './key-tags.ts';
+import { GIVEN_UP_TAG, SOURCE_TAG, sourceDigest, successorDigest } from './key-tags.ts';
 import { isSymmetric, materialIdOf } from './materials.ts';
 
 /**
  * usable: the key has its material. empty: the key never got its material, because the run that created it ended too
- * early. retired: somebody took the key out of use. `why` continues the sentence "the KMS key …", and `remedy` begins
- * with a verb.
+ * early. retired: somebody took the key out of use. foreign: it is, or may be, for another source key. `why` continues
+ * the sentence "the KMS key …", and `remedy` is a sentence without its full stop.
  */
 export type EarlierCopy = { readonly metadata: KeyMetadata; readonly hasAlias: boolean } & (
   | { readonly state: 'usable' | 'empty' }
-  | { readonly state: 'retired'; readonly why: string; readonly remedy: string }
+  | { readonly state: 'retired' | 'foreign'; readonly why: string; readonly remedy: string }
 );
 
 /**
  * If a source has several copies, the copy with the first of these states decides. Within a state, copies with an alias
  * come first, because applications may use them.
  */
-const ORDER: readonly EarlierCopy['state'][] = ['usable', 'retired', 'empty'];
+const ORDER: readonly EarlierCopy['state'][] = ['usable', 'foreign', 'retired', 'empty'];
 
 /**
- * `digest` identifies the source key, as in SOURCE_TAG. The copy that decides comes first. Keys with GIVEN_UP_TAG are
- * left out.
+ * `digest` identifies the source key, as in SOURCE_TAG. The key that runs have recorded for that source counts with any
+ * tags. The copy that decides comes first. Keys with GIVEN_UP_TAG are left out.
  */
-export async function earlierCopies(kms: KmsConnection, digest: string): Promise<readonly EarlierCopy[]> {
-  const entries = (await kms.catalog.ofSource(digest)).filter(({ tags }) => tags[GIVEN_UP_TAG] === undefined);
+export async function earlierCopies(
+  kms: KmsConnection,
+  digest: string,
+  recorded?: RecordedKey,
+): Promise<readonly EarlierCopy[]> {
+  const tagged = await kms.catalog.ofSource(digest);
+  const isUntagged = recorded !== undefined && tagged.every(({ metadata }) => metadata.KeyId !== recorded.id);
+  const own = isUntagged && recorded.source !== 'other' ? await kms.catalog.ofId(recorded.id) : undefined;
+  const entries = [...tagged, ...(own ? [own] : [])].filter(({ tags }) => tags[GIVEN_UP_TAG] === undefined);
   const copies: EarlierCopy[] = [];
   for (const { metadata } of entries) {
     const id = metadata.KeyId ?? '';
@@ -41,17 +49,46 @@ export async function earlierCopies(kms: KmsConnection, digest: string): Promise
     // Most sources have one working copy. Its alias makes no difference then, and reading it would double the calls of
     // a plan.
     const isPlain = entries.length === 1 && latest.KeyState === 'Enabled';
-    const copy = judge(latest, !isPlain && (await kms.catalog.aliases(id)).length > 0);
-    if (copy !== null) copies.push(copy);
+    const copy = judgeCopy(latest, !isPlain && (await kms.catalog.aliases(id)).length > 0);
+    if (copy !== null) copies.push(id === recorded?.id ? withSourceJudged(copy, recorded) : copy);
   }
   const rank = ({ state, hasAlias }: EarlierCopy): number => ORDER.indexOf(state) * 2 + (hasAlias ? 0 : 1);
   return copies.sort((a, b) => rank(a) - rank(b) || age(a) - age(b));
 }
 
+/** The record of the runs counts more than a tag, which knows the source key only by its name and check value. */
+export function isCopyOf(like: KeyRef, { metadata, tags }: CatalogEntry): boolean {
+  const { id, source } = like.recordedKey ?? {};
+  return id === metadata.KeyId ? source === 'same' : tags[SOURCE_TAG] === sourceDigest(like);
+}
+
+export const givingUp = (id: string): string =>
+  `aws kms tag-resource --key-id ${id} --tags TagKey=${GIVEN_UP_TAG},TagValue=yes`;
+
+/** A key inherits no copy from an earlier key with its name. */
+function withSourceJudged(copy: EarlierCopy, { id, source }: RecordedKey): EarlierCopy {
+  if (source === 'same' || copy.state === 'empty') return copy;
+  const remedy = `give that KMS key up, so that keyferry creates another one: ${givingUp(id)}`;
+  const alias = 'That deletes nothing. Then give the key a new-label, or move the alias with -i replace_alias=true';
+  return source === 'other'
+    ? {
+        ...copy,
+        state: 'foreign',
+        why: 'has the material of an earlier key with this name',
+        remedy: `To move the present key, ${remedy}. ${alias}`,
+      }
+    : {
+        ...copy,
+        state: 'foreign',
+        why: 'was created for a key with a similar name, and nothing proves that this is the same key',
+        remedy: `If it is, give it its former label and id again. Otherwise, ${remedy}`,
+      };
+}
+
 /** Like `earlierCopies`, for the keys that KMS has generated as successors of the old key. */
 export function earlierSuccessors(kms: KmsConnection, old: KeyRef): Promise<readonly EarlierCopy[]> {
   kms.catalog.withGenerated();
-  return earlierCopies(kms, successorDigest(old));
+  return earlierCopies(kms, successorDigest(old), old.recordedKey);
 }
 
 /**
@@ -75,7 +112,7 @@ export async function repeatedKeys(kms: KmsConnection): Promise<readonly (readon
 
 const age = ({ metadata }: EarlierCopy): number => metadata.CreationDate?.getTime() ?? 0;
 
-function judge(metadata: KeyMetadata, hasAlias: boolean): EarlierCopy | null {
+export function judgeCopy(metadata: KeyMetadata, hasAlias: boolean): EarlierCopy | null {
   const { KeyId: id = '', KeyState: state, DeletionDate: deletion } = metadata;
   // KMS keeps the id of a symmetric key's material after the material is deleted. For other keys, only an alias shows
   // that they once had material.

@@ -128,6 +128,13 @@ export class KeyCatalog {
     return ids.flatMap((id) => this.#entries.get(id) ?? []);
   }
 
+  /** Returns undefined if the key does not exist, or is closed to the caller. */
+  async ofId(id: string): Promise<CatalogEntry | undefined> {
+    await this.load();
+    if (this.#recorded.has(id)) await this.#readOnce(id);
+    return this.#entries.get(id);
+  }
+
   /** Returns the first key that fits, with the state that it had when it was read. */
   async find(fits: (entry: CatalogEntry) => boolean): Promise<CatalogEntry | undefined> {
     await this.load();

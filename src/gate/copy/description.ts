@@ -91,6 +91,8 @@ export interface CopyDescription extends CopyState {
   hash(): Promise<Fact<Purpose>>;
   /** The only usage of the key. */
   usage(): Promise<Fact<Purpose>>;
+  /** The id of the key in a service in which people can prepare keys for an import. */
+  idInService(): Promise<Fact<string>>;
 }
 
 export interface Certificates {

@@ -114,6 +114,10 @@ export class Forecast implements CopyDescription {
     return later(this.#conventions.hasFixedPurpose);
   }
 
+  async idInService(): Promise<Fact<string>> {
+    return later(this.#conventions.hasFixedPurpose);
+  }
+
   async usage(): Promise<Fact<Purpose>> {
     return later(this.#conventions.hasFixedPurpose);
   }

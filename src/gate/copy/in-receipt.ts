@@ -124,6 +124,11 @@ export class InReceipt implements CopyDescription {
     return this.#purpose(({ hash }) => hash);
   }
 
+  /** The other site chooses its keys with a list of its own. */
+  async idInService(): Promise<Fact<string>> {
+    return CANNOT_HAVE;
+  }
+
   usage(): Promise<Fact<Purpose>> {
     return this.#purpose(({ usage }) => usage);
   }

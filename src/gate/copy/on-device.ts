@@ -139,6 +139,10 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     return known({ value: this.record.hmacHash ?? 'unknown', wayToAnother });
   }
 
+  async idInService(): Promise<Fact<string>> {
+    return this.conventions.hasFixedPurpose ? known(this.record.locator.id) : CANNOT_HAVE;
+  }
+
   async usage(): Promise<Fact<Purpose>> {
     if (!this.conventions.hasFixedPurpose) return CANNOT_HAVE;
     const wayToAnother = (): string => wayToOtherUsage(this.#old, this.#kind, this.record.locator);

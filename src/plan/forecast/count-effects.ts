@@ -211,7 +211,7 @@ export class EffectCounter {
   }
 
   #changeOrDestroy(
-    { step, args, planned }: PreviewedCall,
+    { step, args, planned, findings }: PreviewedCall,
     argument: string,
     walk: Walk,
   ): readonly Changeable<Effect>[] {
@@ -226,7 +226,8 @@ export class EffectCounter {
       const changed = { fate: 'changed', device, what, name } as const;
       if (planned !== undefined) return [{ ...changed, ...attributeEffect(planned, created) }];
       const switchesOff = step.spec.role?.kind === 'retire' || undefined;
-      return [{ ...changed, how: step.name ?? step.spec.summary, switchesOff }];
+      const whyFinal = findings.find((finding) => finding.whyFinal !== undefined)?.whyFinal;
+      return [{ ...changed, how: step.name ?? step.spec.summary, switchesOff, whyFinal }];
     }
     if (created === undefined)
       return this.#isHalfOfOneObject(step.with[argument], walk) ? [] : [{ fate: 'destroyed', device, what, name }];

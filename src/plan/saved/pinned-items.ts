@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type KeyRecord, locatorDigest, locatorName } from '../../keys/key-record.ts';
 import { SKIP_REASONS } from '../../plan-model/causes.ts';
-import { newNameInWords, USAGE_COLUMN } from '../../plan-model/key-list.ts';
+import { newNameInWords, PREPARED_COLUMN, USAGE_COLUMN } from '../../plan-model/key-list.ts';
 import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
 import type { PlanItem } from '../../plan-model/model.ts';
 import { releaseField } from '../../plan-model/release-field.ts';
@@ -93,5 +93,6 @@ function differenceOf(was: PlanItem['source'], is: PlanItem['source'], steps: re
     return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
   if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
   if (was.listedUsage !== is.listedUsage) return `its ${USAGE_COLUMN} is now ${is.listedUsage ?? 'empty'}`;
+  if (was.preparedKey !== is.preparedKey) return `its ${PREPARED_COLUMN} is now ${is.preparedKey ?? 'empty'}`;
   return keyDifference(was.record, is.record, steps);
 }

@@ -284,7 +284,7 @@ function parseHead(text: string, path: string): PlanHead {
       { hint: 'Use the version of keyferry that made it, or a newer one.' },
     );
   }
-  if (format !== 1 && format !== 2 && format !== PLAN_FORMAT) {
+  if (format !== 1 && format !== 2 && format !== 3 && format !== PLAN_FORMAT) {
     throw refuse('its first line has no format that this version knows');
   }
   for (const [name, kind] of Object.entries(FIELDS)) {

@@ -14,6 +14,7 @@ import {
   type NamedObject,
   namedKey,
   namedSuccessorIn,
+  preparedCellIn,
   statementOf,
   trustStatementOf,
 } from '../../plan-model/key-list.ts';
@@ -146,7 +147,7 @@ export function listedKeys(
 }
 
 const withPlace = (row: KeyRow, listing: Listing): Listing =>
-  listedUsageIn(row) === undefined ? listing : Object.assign(listing, { place: row.place });
+  (listedUsageIn(row) ?? preparedCellIn(row)) === undefined ? listing : Object.assign(listing, { place: row.place });
 
 /** True if the row has the label, in hex. A row with only an id, or with `LABEL:v1`, names a single version. */
 const namesLabel = ({ name, label = name }: KeyRow, hex: string): boolean =>
@@ -174,6 +175,7 @@ export interface FoundRow {
   readonly namedSuccessor: string | undefined;
   readonly hash: string | undefined;
   readonly listedUsage: string | undefined;
+  readonly preparedCell: string | undefined;
   readonly statement: string | undefined;
   readonly trust: TrustStatement | undefined;
 }
@@ -197,6 +199,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
       namedSuccessor: namedSuccessorIn(row),
       hash: listedHashIn(row),
       listedUsage: listedUsageIn(row),
+      preparedCell: preparedCellIn(row),
       statement: statementOf(row),
       trust: trustIn(row),
     };

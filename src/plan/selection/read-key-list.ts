@@ -13,11 +13,15 @@ import { groupBy } from '../../lists-by-key.ts';
 import {
   areNumbered,
   isHashColumn,
+  isPreparedColumn,
   isSuccessorColumn,
   isTrustColumn,
   isUsageColumn,
   type KeyList,
   type KeyRow,
+  PREPARED_COLUMN,
+  preparedCellChecker,
+  resemblesPreparedColumn,
   resemblesUsageColumn,
   USAGE_COLUMN,
   usageMistake,
@@ -47,8 +51,8 @@ const TITLES = {
   label: ['label', 'key label', 'name', 'key name', 'key', 'uri'],
   id: ['id', 'key id'],
   class: ['class'],
-  newLabel: ['new label', 'new name'],
-  newId: ['new id'],
+  newLabel: ['new label', 'new name', 'newlabel', 'newname'],
+  newId: ['new id', 'newid'],
   wave: ['wave'],
 } as const;
 type Columns = Readonly<Record<keyof typeof TITLES, number>>;
@@ -189,6 +193,12 @@ function rowsOf(
   // If a misspelt column were ignored, its keys would get the usage of the input for ever.
   for (const cell of heading.filter(({ text }, at) => resemblesUsageColumn(text) && at !== usageAt))
     refuse(cell, `the column ${cell.text} would be ignored`, `usages belong into ${USAGE_COLUMN}, once`);
+  const preparedAt = heading.findIndex(({ text }) => isPreparedColumn(text));
+  for (const cell of heading.filter(({ text }, at) => isPreparedColumn(text) && at !== preparedAt))
+    refuse(cell, `the column ${cell.text} would be ignored`, `prepared keys belong into ${PREPARED_COLUMN}, once`);
+  // People also keep their own notes about KMS keys under such titles, so the list is not refused.
+  for (const { text } of preparedAt >= 0 ? [] : heading.filter(({ text }) => resemblesPreparedColumn(text)))
+    notes.push(`keyferry ignores the column ${text}; to import into prepared keys, call it ${PREPARED_COLUMN}`);
 
   if (titleRows)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
@@ -202,7 +212,7 @@ function rowsOf(
   const isDecisive = (at: number): boolean =>
     columns === null
       ? at === 0
-      : known.has(at) || hasStatements(heading[at]?.text) || [successorAt, hashAt, usageAt].includes(at);
+      : known.has(at) || hasStatements(heading[at]?.text) || [successorAt, hashAt, usageAt, preparedAt].includes(at);
   const unread: string[] = [];
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
@@ -227,6 +237,7 @@ function rowsOf(
     // keyferry writes this apostrophe into its own CSV, so that no spreadsheet takes the label for a formula.
     return cell?.text.replace(/^'(?=[=+\-@])/, '');
   };
+  const preparedMistake = preparedCellChecker();
 
   const keyRows = [...rows].flatMap((cells): KeyRow[] => {
     const [first] = cells;
@@ -260,6 +271,9 @@ function rowsOf(
     const usage = cells[usageAt];
     const mistake = usage?.text ? usageMistake(usage.text) : null;
     if (usage !== undefined && mistake !== null) refuse(usage, mistake.problem, mistake.hint);
+    const prepared = cells[preparedAt];
+    const flaw = prepared?.text ? preparedMistake(prepared) : null;
+    if (prepared !== undefined && flaw !== null) refuse(prepared, flaw.problem, flaw.hint);
     const path = typeof uri === 'object' ? uri.path : undefined;
     const others = heading.flatMap(({ text }, at) =>
       known.has(at) || !text || !cells[at]?.text ? [] : [[text, cells[at].text]],

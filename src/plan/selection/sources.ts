@@ -18,7 +18,7 @@ import {
   type Locator,
   locatorName,
 } from '../../keys/key-record.ts';
-import { type Listing, listedHashIn } from '../../plan-model/key-list.ts';
+import { type Listing, listedHashIn, preparedNameIn } from '../../plan-model/key-list.ts';
 import type { PlannedKey } from '../../playbook/key-scope.ts';
 import { keyScope as fieldScope } from '../../playbook/key-scope.ts';
 import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../../playbook/model.ts';
@@ -39,13 +39,16 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 export function keyScope(
   record: KeyRecord,
   role: string,
-  planned: PlannedKey & Listing = {},
+  planned: PlannedKey & Listing & Pick<KeyRef, 'preparedKey' | 'recordedKey'> = {},
   isTried = false,
 ): KeyScope {
-  const { newName, mechanism, listedUsage } = planned;
+  const { newName, mechanism, listedUsage, preparedKey, recordedKey } = planned;
   const choice = mechanism && { plannedMechanism: mechanism };
   const ref = Object.assign(keyRefOf(record, role), newName && { newName }, choice, isTried && { isTried });
   if (listedUsage !== undefined) Object.assign(ref, { listedUsage });
+  Object.assign(ref, preparedKey && { preparedKey }, recordedKey && { recordedKey });
+  const cell = preparedKey === undefined ? undefined : preparedNameIn(planned);
+  if (cell?.isAlias) Object.assign(ref, { listedAlias: cell.name });
   const listedHash = listedHashIn(planned);
   if (listedHash === undefined) return fieldScope(record, ref, planned);
   return fieldScope(record, Object.assign(ref, { listedHash }), { newName, mechanism, listedHash, listedUsage });

@@ -4,6 +4,7 @@
  */
 
 import type { Fact } from '../../device/action-spec.ts';
+import { fixesUsage } from '../../device/action-spec.ts';
 import { FILES } from '../../device/built-in/built-ins.ts';
 import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { KeyQuestion } from '../../gate/questions.ts';
@@ -73,6 +74,7 @@ export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
   hasGatedStep(playbook) ||
   provingService(playbook.each) !== undefined ||
+  fixesUsage(playbook.each) ||
   stepsOf(playbook).some(
     ({ spec }) => spec.asksRuns === true || spec.establishes === 'result' || spec.establishes === 'result-in-place',
   );

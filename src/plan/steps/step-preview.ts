@@ -184,7 +184,9 @@ async function comparisonPreview(draft: Draft, target: unknown, context: Preview
   if (!isThere || planned === null || salt === null) return findingsIfNotComparable(draft, context);
   const proof = await prove('plan', { planned, key: target, holder: devices.get(target.device), salt });
   if (proof === null) return findingsIfNotComparable(draft, context);
-  const reason = `${draft.there}, but with different key material (${planned.method}); find out which of the two is right`;
+  const way = draft.calls.flatMap(({ findings }) => findings.flatMap(({ wayToAnother }) => wayToAnother ?? []));
+  const difference = `${draft.there}, but with different key material (${planned.method})`;
+  const reason = [difference, 'find out which of the two is right', ...way].join('; ');
   return proof.isSame ? [] : [{ level: 'block', reason }];
 }
 

@@ -1,6 +1,6 @@
 /** Applies the usages in a list of keys. They count only in plans whose new keys can have just one usage. */
 import { fixesUsage } from '../../device/action-spec.ts';
-import { listedUsageIn, USAGE_COLUMN } from '../../plan-model/key-list.ts';
+import { listedUsageIn, PREPARED_COLUMN, preparedCellIn, USAGE_COLUMN } from '../../plan-model/key-list.ts';
 import { isEscrow } from '../../plan-model/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
@@ -16,12 +16,18 @@ export function withListedUsages(candidates: readonly Candidate[], { playbook }:
   });
 }
 
-/** The escrow stage gets no note, because the column is meant for the stage after it. */
+const COLUMNS = [
+  [USAGE_COLUMN, listedUsageIn],
+  [PREPARED_COLUMN, preparedCellIn],
+] as const;
+
+/** The escrow stage gets no note, because the columns are meant for the stage after it. */
 export function unusedColumnNotes(candidates: readonly Candidate[], context: PreviewContext): readonly string[] {
   const { each } = context.playbook;
   const step = each.find(({ spec }) => spec.establishes === 'copy' || spec.establishes === 'successor');
   if (step === undefined || fixesUsage(each) || isEscrow(context)) return [];
-  if (!candidates.some(({ source }) => source.kind === 'key' && listedUsageIn(source) !== undefined)) return [];
   const target = context.devices.get(step.target)?.settings.name ?? step.target;
-  return [`the column ${USAGE_COLUMN} has no effect on ${target}`];
+  return COLUMNS.filter(([, cellIn]) => candidates.some(({ source }) => source.kind === 'key' && cellIn(source))).map(
+    ([column]) => `the column ${column} has no effect on ${target}`,
+  );
 }

@@ -290,6 +290,7 @@ async function choicesOf(
     namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
     listedHashOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.hash),
     listedUsageOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.listedUsage),
+    preparedCellOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.preparedCell),
     statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
     trustIn(key) {
       const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;

@@ -132,12 +132,13 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
   });
   // An interrupted rollback may have deleted the objects of a key without recording that the key is rolled back.
   const isDeleted = recorded.length === 0 && created.length > 0 && stored.state === 'migrated';
-  if (recorded.length === 0 && unclear === null && !isDeleted) return null;
+  const prepared = calls.length > 0 ? whyPreparedKeyStays(item) : null;
+  if (recorded.length === 0 && unclear === null && prepared === null && !isDeleted) return null;
   let source: SourceKey | null = null;
   let creations: readonly RecordedCall[] = recorded;
   let overridden: string | null = null;
   const final = whyFinal(run.playbook, new Set(calls.map(({ step }) => step.id)));
-  let stays = unclear ?? final ?? reasonToStay(run, item, recorded);
+  let stays = unclear ?? prepared ?? final ?? reasonToStay(run, item, recorded);
   const steps: Record<string, Outputs> = Object.fromEntries(calls.map(({ step, outputs }) => [step.id, outputs]));
   const newContext = (): SequenceContext =>
     itemContext(run, item, { source, prepared: { ...options.prepared, ...steps } });
@@ -190,6 +191,11 @@ export async function judgeItem(run: JudgedRun, stored: StoredItem, options: Jud
     creations,
   };
 }
+
+const whyPreparedKeyStays = ({ source }: PlanItem): string | null =>
+  source.kind === 'key' && source.preparedKey !== undefined
+    ? `keyferry never deletes or empties the prepared key ${source.preparedKey}`
+    : null;
 
 /** Gives the key that a call has created the name that it has at the end of the run. */
 function withLaterChanges(call: RecordedCall, ownKeys: JudgeOptions['ownKeys']): RecordedCall {

@@ -10,7 +10,14 @@ import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
-import { listedHashIn, namedKey, namedSuccessorIn, USAGE_COLUMN } from '../../plan-model/key-list.ts';
+import {
+  listedHashIn,
+  namedKey,
+  namedSuccessorIn,
+  PREPARED_COLUMN,
+  preparedCellIn,
+  USAGE_COLUMN,
+} from '../../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -61,6 +68,8 @@ function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Cho
     return 'its cell under hmac-hash has changed since this run was planned';
   if (fixesUsage(playbook.each) && choices.listedUsageOf(namedKey(record)) !== source.listedUsage)
     return `its cell under ${USAGE_COLUMN} has changed since this run was planned`;
+  if (fixesUsage(playbook.each) && choices.preparedCellOf(namedKey(record)) !== preparedCellIn(source))
+    return `its cell under ${PREPARED_COLUMN} has changed since this run was planned`;
   // A key that has or had a successor keeps the name of that successor, whatever the list says.
   if (item.refutes || item.successor || successor !== undefined) return null;
   const listed = choices.newNameOf(namedKey(record));

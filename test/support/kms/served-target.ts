@@ -8,6 +8,10 @@ export interface ServedTarget {
   /** The entry `target` of a devices file. */
   readonly entry: string;
   call(operation: string, input: object): Promise<Response>;
+  /** Like `call`, for an operation that must succeed. Returns its answer. */
+  ask<Answer = Record<string, string>>(operation: string, input?: object): Promise<Answer>;
+  /** Creates a key for an import with this alias, as Terraform does, and returns its id. */
+  prepare(alias: string, properties?: object): Promise<string>;
   /** Returns the metadata of the key that keyferry has created for this label. */
   describe(label: string): Promise<{ KeyId: string; KeyUsage: string; KeyState: string; ValidTo?: number }>;
 }
@@ -24,10 +28,23 @@ export async function servedTarget(): Promise<ServedTarget> {
     const headers = { 'X-Amz-Target': `TrentService.${operation}`, 'Content-Type': 'application/x-amz-json-1.1' };
     return fetch(url, { method: 'POST', headers, body: JSON.stringify(input) });
   };
+  const ask: ServedTarget['ask'] = async (operation, input = {}) => {
+    const answer = await call(operation, input);
+    const text = await answer.text();
+    if (!answer.ok) throw new Error(`${operation}: ${text}`);
+    return JSON.parse(text || '{}');
+  };
   const target = { adapter: 'kms', driver: 'aws', region, endpoint: url, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE };
   return {
     entry: `  target: ${JSON.stringify(target)}\n`,
     call,
+    ask,
+    async prepare(AliasName, properties = {}) {
+      const input = { Origin: 'EXTERNAL', ...properties };
+      const { KeyId } = (await ask<{ KeyMetadata: { KeyId: string } }>('CreateKey', input)).KeyMetadata;
+      await ask('CreateAlias', { AliasName, TargetKeyId: KeyId });
+      return KeyId;
+    },
     async describe(label) {
       const answer = await call('DescribeKey', { KeyId: `alias/keyferry/${label}` });
       return JSON.parse(await answer.text()).KeyMetadata;

@@ -21,11 +21,12 @@ import {
   readCreation,
 } from '../creation.ts';
 import { lastingDifferences } from '../differences.ts';
-import { type EarlierCopy, earlierCopies, markGivenUp } from '../earlier-copies.ts';
+import { type EarlierCopy, earlierCopies, givingUp, markGivenUp } from '../earlier-copies.ts';
 import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import { useDifferences } from '../lost-uses.ts';
+import { isPrepared } from '../prepared-keys.ts';
 import {
   closedKeyNotes,
   differenceNotes,
@@ -35,11 +36,18 @@ import {
   previewNewKeys,
   sendCreateKey,
 } from './new-key.ts';
+import { differencesOfPrepared, expectPrepared, previewPrepared } from './take-prepared-key.ts';
 
 const SHORTEST_WINDOW_DAYS = 7;
 
 const labelFor = ({ label, like }: CreationArguments): string =>
   label === undefined ? (like?.locator.label ?? '') : labelHex(label);
+
+/** A copy keeps its label when its source key gets another one. */
+function labelOfCopy(args: CreationArguments, { KeyId: id }: KeyMetadata): string {
+  const recorded = args.like?.recordedKey;
+  return (recorded?.id === id ? recorded?.formerLabel : undefined) ?? labelFor(args);
+}
 
 /**
  * Returns the KMS keys that were created from this source before. The first key in the list decides what happens.
@@ -48,7 +56,7 @@ const labelFor = ({ label, like }: CreationArguments): string =>
  */
 async function copiesOf(kms: KmsConnection, args: CreationArguments): Promise<readonly EarlierCopy[]> {
   const digest = digestOf(args);
-  return digest === null ? [] : await earlierCopies(kms, digest);
+  return digest === null ? [] : await earlierCopies(kms, digest, args.like?.recordedKey);
 }
 
 function result(
@@ -58,7 +66,7 @@ function result(
   violations: readonly Violation[] = [],
 ): ActionResult {
   const { alias } = args;
-  const key = refOf(kms, metadata, labelFor(args));
+  const key = refOf(kms, metadata, labelOfCopy(args, metadata));
   const cutOver = alias === undefined ? {} : { cut_over: cutOverOf(alias, key.locator.id, null) };
   return done({ key, arn: metadata.Arn ?? '', ...cutOver }, violations);
 }
@@ -70,8 +78,8 @@ async function obstacleOf(
   kms: KmsConnection,
   args: CreationArguments,
   copy: EarlierCopy,
-): Promise<Pick<Extract<EarlierCopy, { state: 'retired' }>, 'why' | 'remedy'> | null> {
-  if (copy.state === 'retired') return copy;
+): Promise<Readonly<Record<'why' | 'remedy', string>> | null> {
+  if ('why' in copy) return copy;
   const creation = isCreationKnown(args) ? readCreation(kms, withHashOf(copy.metadata, args)) : null;
   const [difference] = creation === null ? [] : lastingDifferences(copy.metadata, creation);
   if (difference !== undefined) {
@@ -129,13 +137,15 @@ async function copyFindings(
   [copy, ...others]: readonly EarlierCopy[],
 ): Promise<readonly Finding[]> {
   if (copy === undefined) return digestOf(args) === null ? [] : closedKeyNotes(kms);
-  const what = `${kms.name} already has this key: the ${inWords(refOf(kms, copy.metadata, labelFor(args)).locator)}`;
+  const what = `${kms.name} already has this key: the ${inWords(refOf(kms, copy.metadata, labelOfCopy(args, copy.metadata)).locator)}`;
+  if (copy.state === 'foreign') return [block(`the KMS key ${copy.metadata.KeyId} ${copy.why}. ${copy.remedy}`)];
   const obstacle = await obstacleOf(kms, args, copy);
-  const more = others.filter(({ state }) => state !== 'retired').map(({ metadata }) => metadata.KeyId);
+  const wayToAnother = `to import it into a new KMS key, give that one up (${givingUp(copy.metadata.KeyId ?? '')})`;
+  const more = others.filter((other) => !('why' in other)).map(({ metadata }) => metadata.KeyId);
   return [
     {
       ...(obstacle === null
-        ? { level: 'duplicate', reason: what }
+        ? { level: 'duplicate', reason: what, wayToAnother }
         : block(`${what}, which ${obstacle.why}. ${obstacle.remedy}`)),
       outputs: result(kms, args, copy.metadata).outputs,
     },
@@ -166,6 +176,7 @@ async function previewOne(kms: KmsConnection, given: CreationArguments): Promise
 async function differencesOf(kms: KmsConnection, given: CreationArguments): Promise<readonly Difference[]> {
   const { like } = given;
   if (like === undefined || !isCreationKnown(given)) return [];
+  if (isPrepared(given)) return await differencesOfPrepared(kms, given);
   const [copy] = await copiesOf(kms, given);
   if (copy !== undefined && copy.state !== 'empty') return [];
   const args = withHashOf(copy?.metadata, given);
@@ -191,13 +202,16 @@ export const createKey = kmsAction({
     },
     unique: ['alias'],
     fixesUsage: true,
+    followsTies: true,
     deviceCalls: { CreateKey: 1 },
     undo: [{ action: 'restore-alias', argument: 'cut-over', output: 'cut_over' }, GIVE_UP_KEY],
   },
-  previewAll: (kms, calls) => previewNewKeys(kms, calls, (args) => previewOne(kms, args)),
+  previewAll: (kms, calls, salt) =>
+    previewNewKeys(kms, calls, (args) => (isPrepared(args) ? previewPrepared(kms, args, salt) : previewOne(kms, args))),
   differences: differencesOf,
   async expect(kms, { args }) {
     const expectation = { kind: 'marker', id: newMark(digestOf(args)) } as const;
+    if (isPrepared(args)) return { expectation, ...(await expectPrepared(kms, args)) };
     const [copy] = await copiesOf(kms, args);
     if (copy === undefined) return { expectation, already: null };
     const obstacle = await obstacleOf(kms, args, copy);
@@ -205,7 +219,7 @@ export const createKey = kmsAction({
       const why = `no second KMS key was made: this source has the key ${copy.metadata.KeyId}, which ${obstacle.why}.`;
       throw kms.fail('device-refused', why, { hint: `${obstacle.remedy}.` });
     }
-    const already = refOf(kms, copy.metadata, labelFor(args));
+    const already = refOf(kms, copy.metadata, labelOfCopy(args, copy.metadata));
     return { expectation, already, outputs: result(kms, args, copy.metadata).outputs };
   },
   async perform(kms, call) {

@@ -10,11 +10,13 @@ import { type KeyRef, type Locator, labelHex, labelText, renamed } from '../../.
 import { object, required } from '../../../schema/shape.ts';
 import { findTarget } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { isCopyOf } from '../earlier-copies.ts';
 import { isDenied } from '../errors.ts';
 import type { CatalogEntry } from '../key-catalog.ts';
 import { importableSpec, isPendingDeletion, labelOf, locatorOf } from '../key-model.ts';
-import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
+import { SOURCE_TAG } from '../key-tags.ts';
 import { refOf } from '../locate.ts';
+import { findPreparedKey } from '../prepared-keys.ts';
 import { specMismatch } from '../routes.ts';
 import { aliasShape, earlierAliasField, earlierAliasIn, likeField } from './arguments.ts';
 
@@ -59,8 +61,9 @@ function hasGeneration(kms: KmsConnection, { metadata, tags }: CatalogEntry, { i
 }
 
 /**
- * Like `lookUpAlias`. A generation is named after the label of its KMS key, and the alias of that key may have another
- * name. So the key for which `like` was generated counts first, unless the alias has the whole label of `like`.
+ * Like `lookUpAlias`. A prepared key needs no alias. A generation is named after the label of its KMS key, and the
+ * alias of that key may have another name. So the key for which `like` was generated counts first, unless the alias has
+ * the whole label of `like`.
  */
 async function lookUp(
   kms: KmsConnection,
@@ -68,6 +71,10 @@ async function lookUp(
   earlier: string | undefined,
   like: KeyRef | undefined,
 ): ReturnType<typeof lookUpAlias> {
+  if (like?.preparedKey !== undefined) {
+    const prepared = await findPreparedKey(kms, like.preparedKey);
+    return [`its kms-key ${like.preparedKey}`, typeof prepared === 'string' ? null : prepared];
+  }
   const byAlias = await lookUpAlias(kms, alias, earlier);
   if (like === undefined || !mayBeGeneration(like.locator)) return byAlias;
   if (alias.endsWith(labelText(renamed(like).locator.label) ?? '')) return byAlias;
@@ -76,7 +83,7 @@ async function lookUp(
   const [, metadata] = byAlias;
   if (metadata !== null) {
     const tags = await kms.catalog.tagsOf(metadata.KeyId ?? '');
-    if (tags[SOURCE_TAG] === sourceDigest(like) || isOwner({ metadata, tags })) return byAlias;
+    if (isCopyOf(like, { metadata, tags }) || isOwner({ metadata, tags })) return byAlias;
   }
 
   const owner = await kms.catalog.find(isOwner).catch((error: unknown) => {
@@ -94,6 +101,7 @@ export const findKey = kmsAction({
     effect: 'read',
     input: object({ alias: required(aliasShape), 'earlier-alias': earlierAliasField, like: likeField }),
     outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The KMS key' } },
+    followsTies: true,
     deviceCalls: { DescribeKey: 1, ListResourceTags: 1 },
   },
   async preview(kms, { like, ...args }) {
@@ -105,7 +113,7 @@ export const findKey = kmsAction({
     const tags = await kms.catalog.tagsOf(metadata.KeyId ?? '');
     const outputs = { key: refOf(kms, metadata, labelOf(metadata, tags)) };
     const existing: Finding = { level: 'duplicate', reason: `${alias} points to the key ${metadata.KeyId}`, outputs };
-    const isOther = like !== undefined && tags[SOURCE_TAG] !== undefined && tags[SOURCE_TAG] !== sourceDigest(like);
+    const isOther = like !== undefined && tags[SOURCE_TAG] !== undefined && !isCopyOf(like, { metadata, tags });
     return isOther
       ? [
           existing,

@@ -34,6 +34,7 @@ import { hasMaterial, isPendingDeletion, isReplica } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { hasOnlyOneMaterial, isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
+import { bindingNotes } from '../prepared-keys.ts';
 import { likeField } from './arguments.ts';
 
 function result(
@@ -111,7 +112,13 @@ export async function previewImport(
   const metadata = await describeKey(kms, key);
   const findings = await materialFindings(kms, key, metadata, asked);
   const isNeedless = findings.some(({ level }) => level === 'duplicate');
-  return isNeedless ? findings : [...disabledFindings(kms, key, metadata, args['allow-disabled']), ...findings];
+  return isNeedless
+    ? findings
+    : [
+        ...disabledFindings(kms, key, metadata, args['allow-disabled']),
+        ...findings,
+        ...bindingNotes(metadata, args.like),
+      ];
 }
 
 /**

@@ -23,8 +23,10 @@ import {
   newAliasProblems,
 } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
+import { isCopyOf } from '../earlier-copies.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
-import { inWords, keyIdOf } from '../locate.ts';
+import { describeKey, inWords, keyIdOf } from '../locate.ts';
+import { aliasOfKey } from '../prepared-keys.ts';
 import { aliasShape, earlierAliasField, earlierAliasIn, likeField, text } from './arguments.ts';
 
 const NONE = 'none';
@@ -49,13 +51,16 @@ async function objection(kms: KmsConnection, args: Partial<Args>, target: KeyMet
   const { like, key, 'previous-key': previous } = args;
   const previousId = typeof previous === 'string' ? previous : previous?.locator.id;
   if (args.replace === true || previousId === id) return null;
-  const theirs = (await kms.catalog.tagsOf(id))[SOURCE_TAG];
+  const tags = await kms.catalog.tagsOf(id);
+  const theirs = tags[SOURCE_TAG];
   const ownTags = like !== undefined || key === undefined ? {} : await kms.catalog.tagsOf(keyIdOf(kms, key));
   const ours = like === undefined ? ownTags[SOURCE_TAG] : sourceDigest(like);
   // Two successors of one key have different material, so data would be lost with the alias.
   if (target.Origin === 'AWS_KMS' && theirs !== undefined)
     return `it points to the key ${id}, which keyferry has generated as a successor`;
-  if (theirs !== undefined && theirs === ours) return null;
+  const isSameSource =
+    like === undefined ? theirs !== undefined && theirs === ours : isCopyOf(like, { metadata: target, tags });
+  if (isSameSource && target.Origin !== 'AWS_KMS') return null;
   if (ours === undefined) {
     return `it points to the key ${id}, which the playbook does not name as previous-key; like: would tell whether it has the same source`;
   }
@@ -64,6 +69,21 @@ async function objection(kms: KmsConnection, args: Partial<Args>, target: KeyMet
 
 const result = ({ alias, key }: Args, previous: string | null): ActionResult =>
   done({ alias, previous: previous ?? '', cut_over: cutOverOf(alias, key.locator.id, previous) });
+
+/** A prepared key keeps its aliases. The result names one of them for the mapping, and has nothing to undo. */
+async function resultOfPrepared(kms: KmsConnection, { key, like }: Args): Promise<ActionResult> {
+  const { KeyId: id = '', Arn: arn = '' } = await describeKey(kms, key);
+  return done({ alias: await aliasOfKey(kms, id, like?.listedAlias), arn, previous: '' });
+}
+
+/** Returns the alias that a copy has kept since its source key was renamed, or an empty text. */
+async function aliasUnderFormerName(kms: KmsConnection, { key, like }: Partial<Args>): Promise<string> {
+  const { id = '', formerLabel } = like?.recordedKey ?? {};
+  if (like === undefined || like.newName !== undefined || formerLabel === undefined || id !== key?.locator.id)
+    return '';
+  const isSameName = (await kms.catalog.ofId(id))?.tags[SOURCE_TAG] === sourceDigest(like);
+  return isSameName ? '' : await aliasOfKey(kms, id);
+}
 
 /** Points the alias to the key. Does nothing if the alias points there already. */
 async function move(kms: KmsConnection, args: Args, keyId: string, from: KeyMetadata | null): Promise<void> {
@@ -96,6 +116,7 @@ export const pointAlias = kmsAction({
     outputs: {
       alias: permanent('string', 'The alias'),
       previous: permanent('string', 'Id of the previous key. Empty if the alias is new'),
+      arn: permanent('string', 'ARN of the key. Only for a key in the column kms-key, whose aliases stay as they are'),
       cut_over: CUT_OVER,
     },
     unique: ['alias'],
@@ -106,7 +127,11 @@ export const pointAlias = kmsAction({
   async preview(kms, args) {
     const { alias, key } = args;
     if (alias === undefined) return [];
+    if (args.like?.preparedKey !== undefined)
+      return [{ level: 'duplicate', reason: 'it keeps its aliases', outputs: {} }];
     try {
+      const kept = await aliasUnderFormerName(kms, args);
+      if (kept !== '') return [aliasInPlace(kept)];
       const target = await aliasTarget(kms, alias);
       const earlier = earlierAliasIn(args);
       if (target === null && earlier !== undefined && key !== undefined) {
@@ -127,7 +152,8 @@ export const pointAlias = kmsAction({
       const isOpen = isLater(args, 'previous-key') || isLater(args, 'replace');
       const why = isOpen ? null : await objection(kms, args, target);
       if (why === null) return [...change, note(`${alias} will leave the key ${target.KeyId}`)];
-      const remedy = 'to move it anyway, set replace: true or -i replace_alias=true';
+      const remedy =
+        'give the key another alias with the column new-label in a list of keys; to move it anyway, set replace: true or -i replace_alias=true';
       return [block(`${alias} will not be moved: ${why}; ${remedy}`)];
     } catch (error) {
       if (error instanceof KeyferryError && error.code === 'permission-missing') return [block(error.message)];
@@ -135,11 +161,13 @@ export const pointAlias = kmsAction({
     }
   },
   async expect(kms, { args }) {
+    if (args.like?.preparedKey !== undefined) return { expectation: { kind: 'marker', id: NONE }, already: null };
     const target = await findTarget(kms, args.alias);
     return { expectation: { kind: 'marker', id: target?.KeyId ?? NONE }, already: null };
   },
   async perform(kms, call) {
     const { args } = call;
+    if (args.like?.preparedKey !== undefined) return await resultOfPrepared(kms, args);
     const { alias } = args;
     const keyId = keyIdOf(kms, args.key);
     const recorded = markerOf(call.expectation);
@@ -169,6 +197,7 @@ export const pointAlias = kmsAction({
   },
   async reconcile(kms, call) {
     const { args } = call;
+    if (args.like?.preparedKey !== undefined) return applied(await resultOfPrepared(kms, args));
     const { alias } = args;
     const recorded = markerOf(call.expectation);
     if (recorded === undefined) return ambiguous(`the journal does not say where ${alias} pointed`);

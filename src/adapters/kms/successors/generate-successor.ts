@@ -104,7 +104,7 @@ function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor): s
   const spec = (isStronger && importableSpec(metadata.KeySpec)) || creation.spec;
   const [difference] = lastingDifferences(metadata, { ...creation, spec });
   const there = `it has a successor already: the KMS key ${metadata.KeyId}, which`;
-  if (earlier.state === 'retired') return `${there} ${earlier.why}. ${earlier.remedy}`;
+  if ('why' in earlier) return `${there} ${earlier.why}. ${earlier.remedy}`;
   if (difference === undefined) return null;
   return `${there} ${difference}. Request the same, or tag that key with ${GIVEN_UP_TAG} if no data needs it`;
 }
@@ -205,6 +205,7 @@ export const generateSuccessor = kmsAction({
     outputs: { ...GENERATE_SUCCESSOR.outputs, arn: ARN },
     deviceCalls: { CreateKey: 1 },
     fixesUsage: true,
+    followsTies: true,
     undo: giveUp('key'),
   },
   ...generating<Args & SecretArgs>(secretInKms),
@@ -217,6 +218,7 @@ export const generateSuccessorPair = kmsAction({
     outputs: { ...GENERATE_SUCCESSOR_PAIR.outputs, arn: ARN },
     deviceCalls: { CreateKey: 1, GetPublicKey: 1 },
     fixesUsage: true,
+    followsTies: true,
     undo: giveUp('private_key'),
   },
   ...generating<Args & Parameters<typeof pairSuccessor>[1]>(pairSuccessor),

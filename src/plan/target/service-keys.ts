@@ -1,0 +1,106 @@
+/**
+ * Ties each key of a plan to its key in a key service. Tags alone would not find that key: people can prepare it,
+ * remove its tags, rename the source key, or generate another source key under the same name.
+ */
+import { fixesUsage } from '../../device/action-spec.ts';
+import type { BoundDevice } from '../../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName, type RecordedKey } from '../../keys/key-record.ts';
+import { type Recognition, recogniseKey } from '../../keys/recognise-key.ts';
+import type { Arrival, KeyEntry } from '../../ledger/entry.ts';
+import { isPreparedKey, keyIdInCell } from '../../ledger/prepared-keys.ts';
+import { KnownKey } from '../../proof/known-key.ts';
+import type { Draft } from '../draft.ts';
+import { isKeyOfItem } from '../steps/own-keys.ts';
+import { isComparable, type PreviewContext } from '../steps/step-preview.ts';
+
+type Ties = Pick<KeyRef, 'preparedKey' | 'recordedKey'>;
+
+/** Call it before the steps are previewed. */
+export async function tieToServiceKeys(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
+  const { playbook, devices, gate } = context;
+  const step = playbook.each.find(({ spec }) => spec.followsTies === true);
+  const [source, target] = [playbook.over?.kind === 'keys' ? playbook.over.from : '', step?.target ?? ''].map((role) =>
+    devices.get(role),
+  );
+  if (source === undefined || target === undefined || source === target) return;
+  const isGenerating = playbook.each.some(({ spec }) => spec.establishes === 'successor');
+  await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
+    const { record, scope, preparedCell: cell } = draft;
+    if (record === null || !isKeyRef(scope.key?.ref)) return;
+    const entry = gate?.ledger.findOrNamesake(record);
+    const arrival = entry?.arrivals.find(
+      ({ kind, state, locator }) =>
+        locator.serial === target.description.serial && state !== 'deleted' && (kind === 'successor') === isGenerating,
+    );
+    const recorded = entry && arrival && (await recordedKeyOf({ source, record, entry, arrival }, context));
+    // The item of a stored plan has its ties already.
+    const ties = Object.entries(tiesOf(cell, entry, recorded)).filter(([name]) => !(name in Object(scope.key?.ref)));
+    Object.assign(scope.key.ref, Object.fromEntries(ties));
+  });
+}
+
+function tiesOf(cell: string | undefined, entry: KeyEntry | undefined, recorded: RecordedKey | undefined): Ties {
+  if (cell === undefined) {
+    if (recorded === undefined) return {};
+    // A prepared key stays one when its row is gone.
+    const isPrepared = recorded.source !== 'other' && isPreparedKey(entry, recorded.id);
+    return isPrepared ? { preparedKey: recorded.id, recordedKey: recorded } : { recordedKey: recorded };
+  }
+  const id = keyIdInCell(cell, entry);
+  const isBegun = id !== undefined && id !== recorded?.id && isPreparedKey(entry, id);
+  const recordedKey: RecordedKey | undefined = isBegun ? { id, source: 'same', isUnfinished: true } : recorded;
+  return recordedKey === undefined ? { preparedKey: cell } : { preparedKey: cell, recordedKey };
+}
+
+interface RecordedArrival {
+  readonly source: BoundDevice;
+  readonly record: KeyRecord;
+  readonly entry: KeyEntry;
+  readonly arrival: Arrival;
+}
+
+async function recordedKeyOf(recorded: RecordedArrival, context: PreviewContext): Promise<RecordedKey> {
+  const { id, label } = recorded.arrival.locator;
+  const key = { id, source: await recognitionOf(recorded, context) };
+  return label === recorded.record.locator.label ? key : { ...key, formerLabel: label };
+}
+
+/** The device is asked only if neither a check value nor a later comparison would notice other material. */
+async function recognitionOf(
+  { source, record, entry, arrival }: RecordedArrival,
+  context: PreviewContext,
+): Promise<Recognition> {
+  const { salt, playbook } = context;
+  const isBlind = record.kcv === null && arrival.kind !== 'successor' && !isComparable(record, context);
+  const isDoubtful = isBlind || locatorName(entry.locator) !== locatorName(record.locator);
+  const mayAsk = isDoubtful && salt !== null && fixesUsage(playbook.each);
+  const key = mayAsk ? new KnownKey(source, record, entry, Buffer.from(salt).toString('hex')) : undefined;
+  return recogniseKey(entry, record, await key?.wasSourceOf(arrival));
+}
+
+/** Returns the id of the prepared key that the previews have found for an item. */
+function preparedIdOf({ scope, calls }: Draft): string | undefined {
+  const ref = scope.key?.ref;
+  if (!isKeyRef(ref) || ref.preparedKey === undefined) return undefined;
+  const findings = calls.filter(({ step }) => isKeyOfItem(step.with.like)).flatMap((call) => call.findings);
+  return findings.flatMap(({ outputs }) => (isKeyRef(outputs?.key) ? outputs.key.locator.id : []))[0];
+}
+
+/** A prepared key counts only after a run has proved its material, under the name that its row has now. */
+export function isPreparedKeyUnproven(draft: Draft, { gate }: PreviewContext): boolean {
+  const id = preparedIdOf(draft);
+  if (id === undefined || draft.record === null) return false;
+  const entry = gate?.ledger.find(draft.record);
+  const arrival = entry?.arrivals.find(({ locator }) => locator.id === id);
+  const isNamed = draft.preparedCell === undefined || keyIdInCell(draft.preparedCell, entry) === id;
+  return !isNamed || arrival?.state !== 'holds' || !arrival.isCompared;
+}
+
+/** Returns the ties that the item keeps, because its run has no other way to know them. */
+export function tiesToStore(draft: Draft): Ties | undefined {
+  const ref = draft.scope.key?.ref;
+  if (draft.action !== 'move' || !isKeyRef(ref)) return undefined;
+  const [preparedKey, { recordedKey }] = [preparedIdOf(draft), ref];
+  return { ...(preparedKey && { preparedKey }), ...(recordedKey?.source === 'same' && { recordedKey }) };
+}

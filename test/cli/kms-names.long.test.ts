@@ -1,0 +1,119 @@
+/** Keys in AWS KMS are known without their tags, and applications find them under the names in the mapping. */
+import { expect, test } from 'vitest';
+import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
+import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
+import { aSigner, asAdministrator } from '../support/yubihsm/working-keys.ts';
+
+const SIGNING = { KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' };
+const ESCROW = 'escrow: spare';
+
+const keyCount = async (kms: ServedTarget): Promise<number> => (await kms.ask<{ Keys: [] }>('ListKeys')).Keys.length;
+
+const stateOf = async (kms: ServedTarget, KeyId: string): Promise<string> =>
+  (await kms.ask<{ KeyMetadata: { KeyState: string } }>('DescribeKey', { KeyId })).KeyMetadata.KeyState;
+
+test('prepared keys get their material, and nothing else about them changes', async () => {
+  const kms = await servedTarget();
+  const [disk, seal] = [await kms.prepare('alias/app/disk'), await kms.prepare('alias/app/seal', SIGNING)];
+  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10), aSigner('seal', 0x11));
+  const aliases = await kms.ask('ListAliases');
+  fixture.list(`label,kms-key\ndisk,alias/app/disk\nseal,${seal}`, ESCROW);
+
+  const { cannotBeUndone = [] } = await fixture.migrate(0, '--out', 'plan.json', '--allow-plaintext');
+  expect(cannotBeUndone.filter((each) => each.includes('bound to this material for ever'))).toHaveLength(2);
+  const { runs } = await fixture.migrate(0, 'plan.json', '--allow-plaintext');
+  expect(await fixture.mapping()).toMatchObject([
+    { label: 'disk', new_id: disk, alias: 'alias/app/disk', arn: expect.stringContaining(disk), same_key: 'yes' },
+    { label: 'seal', new_id: seal, alias: 'alias/app/seal', same_key: 'yes' },
+  ]);
+
+  const { stdout } = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
+  expect(stdout).toContain('never deletes or empties the prepared key');
+  fixture.list(null, ESCROW);
+  expect((await fixture.migrate(0)).runs).toEqual([]);
+  expect([await stateOf(kms, disk), await stateOf(kms, seal), await keyCount(kms)]).toEqual(['Enabled', 'Enabled', 2]);
+  expect(await kms.ask('ListAliases')).toEqual(aliases);
+  expect(await kms.ask('ListResourceTags', { KeyId: disk })).toMatchObject({ Tags: [] });
+
+  // Another HSM has keys with the same names.
+  const other = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10), aSigner('seal', 0x11));
+  other.list(`label,kms-key\ndisk,${disk}\nseal,${seal}`);
+  const blocks = await other.screen();
+  expect(blocks).toContain(`its kms-key ${seal} has other material already`);
+  expect(blocks).toMatch(/already has material that no run has recorded .* -i compare_material=true/);
+  expect(await other.screen('-i', 'compare_material=true')).toContain('has other material than');
+  expect(await other.mapping()).toEqual([]);
+  expect(await stateOf(kms, disk)).toBe('Enabled');
+});
+
+test('a prepared key that does not fit blocks its key', async () => {
+  const kms = await servedTarget();
+  const id = await kms.prepare('alias/signing', SIGNING);
+  await kms.prepare('alias/generated', { ...SIGNING, Origin: 'AWS_KMS' });
+  await kms.prepare('alias/agreeing', { ...SIGNING, KeyUsage: 'KEY_AGREEMENT' });
+  await kms.prepare('alias/long', { ...SIGNING, KeySpec: 'ECC_NIST_P384' });
+  const rows = [
+    ['alias/signign', 'its kms-key alias/signign does not exist'],
+    [
+      `arn:aws:kms:us-east-1:123456789012:key/${id.replace(/^./, (first) => (first === '0' ? '1' : '0'))}`,
+      'is in the Region us-east-1',
+    ],
+    ['alias/generated', 'has Origin AWS_KMS, not EXTERNAL'],
+    ['alias/agreeing', 'has KeyUsage KEY_AGREEMENT, not SIGN_VERIFY'],
+    ['alias/long', 'has KeySpec ECC_NIST_P384, not ECC_NIST_P256'],
+    [id, `2 rows name the prepared key ${id}`],
+    ['alias/signing', `2 rows name the prepared key ${id}`],
+  ] as const;
+  const fixture = await new YubiHsmToKms(kms).generate(
+    ...rows.map((_, at) => aSigner(`key-${at}`, 0x10 + at)),
+    aSigner('fixed', 0x20, false),
+  );
+  const lines = rows.map(([cell], at) => `key-${at},${cell}`);
+  fixture.list(['label,kms-key', ...lines, 'fixed,alias/another'].join('\n'));
+  const screen = await fixture.screen('--items');
+  for (const [, reason] of rows) expect(screen).toContain(reason);
+  expect(screen).toContain('it gets a successor, which the service generates in a key of its own');
+  expect([await stateOf(kms, id), await keyCount(kms)]).toEqual(['PendingImport', 4]);
+});
+
+test('a taken alias blocks an AES key until it gets another name, and a later kms-key gets a copy too', async () => {
+  const kms = await servedTarget();
+  await kms.prepare('alias/keyferry/disk');
+  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
+  expect(await fixture.screen()).toMatch(/alias\/keyferry\/disk will not be moved: .* new-label/);
+  expect(await keyCount(kms)).toBe(1);
+  expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
+  fixture.list('label,new-label\ndisk,disk-b', ESCROW);
+  await fixture.migrate(0, '--allow-plaintext');
+  const { KeyId } = await kms.describe('disk-b');
+
+  const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
+  await kms.ask('UntagResource', { KeyId, TagKeys });
+  expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
+
+  const prepared = await kms.prepare('alias/app/disk');
+  fixture.list('label,new-label,kms-key\ndisk,disk-b,alias/app/disk', ESCROW);
+  expect((await fixture.keyferry('check')).stdout).toContain('but its kms-key is alias/app/disk');
+  expect(await fixture.screen()).toContain(`gets a second copy: the KMS key ${KeyId} has the first one`);
+  await fixture.json(0, 'check');
+  expect(await fixture.mapping()).toMatchObject([{ new_id: prepared, alias: 'alias/app/disk' }]);
+});
+
+test('a key that was generated again under its name inherits no copy', async () => {
+  const kms = await servedTarget();
+  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
+  await fixture.screen();
+  const { KeyId } = await kms.describe('disk');
+  await asAdministrator(fixture, (client) => client.remove('symmetric-key', 0x10));
+  await fixture.generate(aCipher('disk', 0x10));
+  fixture.list(null, ESCROW);
+
+  const screen = await fixture.screen();
+  expect(screen).toContain(`the KMS key ${KeyId} has the material of an earlier key with this name`);
+  const [, TagKey] = /--tags TagKey=([^,]+)/.exec(screen) ?? [];
+  await kms.ask('TagResource', { KeyId, Tags: [{ TagKey, TagValue: 'yes' }] });
+  expect(await fixture.screen()).toContain('alias/keyferry/disk will not be moved');
+  await fixture.migrate(0, '--allow-plaintext', '-i', 'replace_alias=true');
+  expect((await kms.describe('disk')).KeyId).not.toBe(KeyId);
+  expect(await stateOf(kms, KeyId)).toBe('Enabled');
+});
