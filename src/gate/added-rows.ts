@@ -1,8 +1,8 @@
 /** Finds the rows that people have added only to the new manifest, because their files need keys too. */
 
 import type { FileStates, LateWrites, ManifestRows } from '../device/built-in/file-states.ts';
-import { formsOfKey } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
+import { formsOfAllNames } from '../keys/renames.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -16,7 +16,7 @@ export interface NewManifest {
 }
 
 export const addedUnder = ({ rows, added }: NewManifest, key: Locator): readonly ListedFile[] =>
-  [...rows.namesOf(formsOfKey(key))].flatMap((name) => added.get(name) ?? []);
+  [...rows.namesOf(formsOfAllNames(key))].flatMap((name) => added.get(name) ?? []);
 
 export const wayForAdded = ({ source, rows }: NewManifest): string =>
   `only ${rows.path} lists it; if an old key has encrypted it, copy its row into ${source} and convert it; otherwise keep its row elsewhere until the old keys are destroyed`;

@@ -36,7 +36,7 @@ export class GateContext {
     this.mayUseKeys = options.mayUseKeys !== false;
     for (const bound of options.devices.values()) {
       const { serial } = bound.description;
-      this.ledger.noteName({ name: bound.settings.name, serial });
+      this.ledger.noteOpen({ name: bound.settings.name, serial });
       if (!this.indexes.has(serial)) this.indexes.set(serial, new DeviceIndex(bound));
     }
     this.escrows = (options.escrows ?? []).map((bound) => new DeviceIndex(bound));

@@ -9,9 +9,10 @@ import { ObjectsOfKeys } from '../device/certificate-owners.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import { formsOfKey, type Versioned } from '../keys/key-name.ts';
+import type { Versioned } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
 import { spkiSha256 } from '../keys/public-key.ts';
+import { formsOfAllNames } from '../keys/renames.ts';
 import { addTo, groupBy } from '../lists-by-key.ts';
 import { hasCode, type Material, onCode, refOn, saltBytes } from '../proof/material.ts';
 
@@ -61,12 +62,12 @@ export class DeviceIndex {
     return [...namesakes, ...(await this.named([`id ${key.locator.id}`]))];
   }
 
-  /** Returns the keys with one of these forms of `formsOfName`. */
+  /** Returns the keys with one of these forms of `formsOfName`, in their names or in free former ones. */
   async named(forms: readonly string[]): Promise<readonly Locator[]> {
     const byForm = await this.once('forms', async (): Promise<Keys> => {
       const found = new Map<string, Locator[]>();
       for (const keys of (await this.#names()).byName.values())
-        for (const key of keys) for (const form of formsOfKey(key)) addTo(found, form, key);
+        for (const key of keys) for (const form of formsOfAllNames(key)) addTo(found, form, key);
       return found;
     });
     return [...new Set(forms.flatMap((form) => byForm.get(form) ?? []))];

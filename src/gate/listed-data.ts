@@ -319,7 +319,8 @@ export class ListedData {
     const { ledger, devices, owner } = this.#context;
     const unknown = new Set(manifest.byName.keys());
     for (const { locator } of unknown.size === 0 ? [] : ledger.keys())
-      if (locator.class !== 'public') for (const name of manifest.namesOf(formsOfKey(locator))) unknown.delete(name);
+      if (locator.class !== 'public')
+        for (const name of manifest.namesOf(ledger.namesOf(locator).flatMap(formsOfKey))) unknown.delete(name);
     const strays = new Map<string, Stray>();
     for (const name of unknown) {
       if (await this.#isOnDevice(name)) continue;

@@ -159,9 +159,11 @@ export function locatorName({ serial, class: keyClass, type, id, label }: Locato
 }
 
 /** Takes a `locatorName` apart from its end, because only the serial number can contain a slash. */
-export function idAndLabelIn(name: string): Pick<Locator, 'id' | 'label'> {
-  const [id = '', label = ''] = name.split('/').slice(-2);
-  return { id, label };
+export function locatorIn(name: string): Locator {
+  const parts = name.split('/');
+  const [label = '', id = '', type, keyClass] = parts.toReversed();
+  const serial = parts.slice(0, -4).join('/');
+  return { serial, class: keyClass as KeyClass, type: type as KeyType, id, label, fingerprint: null };
 }
 
 /** True if nothing shows that these keys are different. */

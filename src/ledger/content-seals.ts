@@ -3,6 +3,7 @@
  * its digest, so secret content gets only a 16-bit tag from PBKDF2. One in 65,536 wrong guesses matches such a tag, and
  * one in 65,536 changes goes unnoticed.
  */
+
 import { createHash, getFips, pbkdf2, scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 import { type BoundDevice, isPublicObject, type OtherObject } from '../device/adapter.ts';
@@ -10,6 +11,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { isOtherKcv, type KeyRecord, keyKind } from '../keys/key-record.ts';
+import { firstNameOf } from '../keys/renames.ts';
 import { materialOf, refOn, saltBytes } from '../proof/material.ts';
 
 export interface Seal {
@@ -106,7 +108,7 @@ export interface SealedKey {
 
 export function contentOfKey(key: SealedKey, salt: string): Content {
   const { record, certificates, isSwitchedOff } = key;
-  const { class: keyClass, id, label, uniqueId = '' } = withoutBackupMark(record.locator);
+  const { class: keyClass, id, label, uniqueId = '' } = withoutBackupMark(firstNameOf(record.locator));
   const name = [keyClass, id, label, keyKind(record), uniqueId, ...certificates.toSorted()].join('/');
   const isGuessable = keyClass === 'secret' && record.type !== 'aes' && record.type !== 'des3';
   const tags = new Map<string, Promise<string | null>>();

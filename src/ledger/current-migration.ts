@@ -37,6 +37,10 @@ export interface CurrentMigration {
   readonly from: string | null;
   /** True if the running command names this file. */
   readonly isOfCommand?: boolean;
+  /** True if the file lies in the folder of the command, or beside its devices file. */
+  readonly isOfFolder?: boolean;
+  /** True if the file lies beside another devices file than that of the command. */
+  readonly hasOtherDevices?: boolean;
   /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
   readonly problem?: string;
   /** Returns a digest of the content of the file and its lists. Absent if the file cannot be read. */

@@ -12,6 +12,7 @@ import {
   keyKind,
   type Locator,
   labelText,
+  locatorName,
   shownLabel,
   USAGE_ATTRIBUTES,
   type Usage,
@@ -246,7 +247,8 @@ export class KeyEntry {
 
   readonly #table: FactTable;
   readonly #row: number;
-  readonly locator: Locator;
+  /** The name that the key has today. Only `rename` changes it. */
+  locator: Locator;
   kind = '';
   kcv: string | null = null;
   exportable = false;
@@ -342,6 +344,46 @@ export class KeyEntry {
     this.#row = table.rows;
     table.rows += 1;
     this.locator = locator;
+  }
+
+  /** A number below `Ledger.size` that no other entry has. */
+  get row(): number {
+    return this.#row;
+  }
+
+  /** True if a run has given the key a copy or a successor, or has begun its retirement. */
+  get hasWork(): boolean {
+    const isOfRun = ({ by, state }: Arrival): boolean => by.run !== null && state !== 'deleted';
+    const isRetired = this.isSwitchedOff || this.unused?.isWithdrawn === false;
+    return isRetired || this.generation !== undefined || this.arrivals.some(isOfRun) || this.packings.some(isOfRun);
+  }
+
+  /** True if more is known about the key than that it was seen. */
+  get hasHistory(): boolean {
+    return this.hasWork || this.decision !== undefined || this.arrival !== undefined;
+  }
+
+  rename({ serial, id, label }: Locator): void {
+    // The columns store the name of a copy only if it differs from that of its key.
+    const { arrivals, packings, locator: former } = this;
+    this.locator = { ...former, serial, id, label };
+    Object.assign(this, { arrivals, packings });
+    for (const { aliasLabels } of arrivals.map(({ by }) => by)) {
+      const alias = aliasLabels?.get(locatorName(former));
+      aliasLabels?.set(locatorName(this.locator), alias ?? labelText(former.label) ?? former.label);
+    }
+  }
+
+  /** Gives copies and successors the names that this map has for their `locatorName`. */
+  renameArrivals(newNames: ReadonlyMap<string, Locator>): void {
+    for (const arrival of this.arrivals) {
+      const to = arrival.state === 'deleted' ? undefined : newNames.get(locatorName(arrival.locator));
+      if (to === undefined) continue;
+      const others = this.arrivals.filter(
+        ({ locator }) => ![arrival.locator.serial, to.serial].includes(locator.serial),
+      );
+      this.arrivals = [...others, { ...arrival, locator: { ...to, fingerprint: arrival.locator.fingerprint } }];
+    }
   }
 
   get label(): string {

@@ -7,6 +7,7 @@ import { hexDigits } from '../encoding/hex.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
 import { formsOfAllVersions, formsOfKey, formsOfName, formsOfOldest, type Versioned } from '../keys/key-name.ts';
+import { underFormerNames } from '../keys/renames.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
 import { readNamedFile } from '../storage/read-file.ts';
@@ -85,6 +86,11 @@ export class LeaveList {
 
   /** An object must match the label, the id and the type, as far as a row has them. */
   rowsFor(object: NamedObject): readonly NamingRow[] {
+    const rows = this.#rowsNaming(object);
+    return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
+  }
+
+  #rowsNaming(object: NamedObject): readonly NamingRow[] {
     return formsOfObject(object).flatMap((form) => {
       const rows = (this.#rows.get(form) ?? []).filter(
         ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),

@@ -6,7 +6,7 @@
  */
 
 import { dirname, resolve } from 'node:path';
-import type { OtherObject } from '../device/adapter.ts';
+import type { BoundDevice, OtherObject } from '../device/adapter.ts';
 import { isPublicObject } from '../device/adapter.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
@@ -15,7 +15,8 @@ import { ByName } from '../keys/by-name.ts';
 import { fingerprintOf } from '../keys/fingerprint.ts';
 import { formsOfKey, hasName, type Versioned } from '../keys/key-name.ts';
 import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
-import { addTo } from '../lists-by-key.ts';
+import { isAbout, publishRenames, type Rename, Renames } from '../keys/renames.ts';
+import { addTo, groupBy } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
 import {
@@ -66,6 +67,8 @@ export interface CheckSummary extends Dated {
   readonly grounds?: Grounds | undefined;
 }
 
+export type FoundRename = Omit<Rename, 'at'>;
+
 export class Ledger {
   /** Runs whose journals cannot be read. What they did is not known here. */
   readonly unreadable: string[] = [];
@@ -89,6 +92,8 @@ export class Ledger {
   /** True if a service has got the material of any key. */
   hasServices = false;
   readonly project: Project;
+  /** Add the stored renames before the first run. */
+  readonly renames = new Renames();
   /** Set if the state directory shares a database with other computers. */
   others: OtherComputers | undefined;
   /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
@@ -98,11 +103,20 @@ export class Ledger {
   readonly #deviceNames = new Map<string, Set<string>>();
   /** The names of the migrations whose runs have used each device, by its serial number. */
   readonly #deviceUsers = new Map<string, Set<string | null>>();
+  readonly #openSerials = new Set<string>();
+  /** Maps a serial number to those under which the keys of that device were recorded before. */
+  readonly #restorations = new Map<string, ReadonlySet<string>>();
   readonly #facts = new FactTable();
   /** The first key with each name. */
   readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
   /** Maps the first key with a name to the other keys that have it. */
   readonly #namesakes = new Map<KeyEntry, KeyEntry[]>();
+  /** The entries with a history whose names other keys have taken. Their keys may still exist under new names. */
+  readonly #displaced = new Set<KeyEntry>();
+  /** Maps the `locatorName` of a key to the entry to which only a hint connects it. */
+  readonly #doubts = new Map<string, KeyEntry>();
+  /** The number of renames that the entries have followed. */
+  #followed = 0;
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #oldest: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
@@ -148,8 +162,124 @@ export class Ledger {
     const [other, ...more] = free;
     if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
     if (other.seenAt > at) return undefined;
-    this.#keys.delete(withoutBackupMark(view.locator));
+    this.#displace(other);
     return this.#add(view.locator);
+  }
+
+  get size(): number {
+    return this.#facts.rows;
+  }
+
+  get isEmpty(): boolean {
+    return this.size === 0;
+  }
+
+  /** Like `keys`, and with the entries whose names other keys have taken. */
+  *allKeys(): Iterable<KeyEntry> {
+    yield* this.keys();
+    yield* this.#displaced;
+  }
+
+  /** Records renames that devices have just proven, and lets the facts follow their keys. */
+  async follow(found: readonly FoundRename[]): Promise<void> {
+    if (found.length === 0) return;
+    const nameOf = ({ serial, class: keyClass, type, id, label }: Locator): Locator => ({
+      serial,
+      class: keyClass,
+      type,
+      id,
+      label,
+      fingerprint: null,
+    });
+    // Nobody knows when the names have changed. All known facts are older, and the command that asks is newer.
+    const at = Math.max(this.knownAt, this.renames.newestAt) + 1;
+    const renames = found.map(({ from, to, kcv }) => ({ from: nameOf(from), to: nameOf(to), kcv, at }));
+    await this.project.recordRenames(renames);
+    for (const rename of renames) this.renames.add(rename);
+    this.followRenames();
+    this.publishRenames();
+  }
+
+  /** Gives the entries the names that their keys had at this time. Runs know a key by the name that it had then. */
+  followRenames(until = Number.POSITIVE_INFINITY): void {
+    const due = this.renames.all.slice(this.#followed).filter(({ at }) => at <= until);
+    this.#followed += due.length;
+    for (const renames of groupBy(due, ({ at }) => at).values()) this.#renameAtOnce(renames);
+  }
+
+  /** Call this after all facts are added. */
+  publishRenames(): void {
+    for (const { locator, destroyed } of this.renames.all.length === 0 ? [] : this.keys())
+      if (destroyed === undefined) this.renames.notePresent(locator);
+    publishRenames(this.renames, this.#deviceNames.keys());
+  }
+
+  /** Two keys can have swapped their names, so all entries leave their places before the first one takes another. */
+  #renameAtOnce(renames: readonly Rename[]): void {
+    const displaced = groupBy(this.#displaced, ({ locator }) => locatorName(locator));
+    const moves = renames.flatMap((rename) => {
+      const entries = [...this.namesakesOf(rename.from), ...(displaced.get(locatorName(rename.from)) ?? [])];
+      const entry = entries.find((each) => isAbout(rename, each));
+      return entry === undefined ? [] : { entry, to: rename.to };
+    });
+    for (const { entry } of moves) if (!this.#displaced.delete(entry)) this.#remove(entry);
+    for (const { entry, to } of moves) {
+      for (const other of this.namesakesOf(to)) this.#displace(other);
+      entry.rename(to);
+      this.#keys.set(entry);
+    }
+    for (const { from, to } of renames) {
+      const known = this.#restorations.get(to.serial) ?? new Set<string>();
+      if (from.serial !== to.serial && !known.has(from.serial))
+        this.#restorations.set(
+          to.serial,
+          new Set([...known, from.serial, ...(this.#restorations.get(from.serial) ?? [])]),
+        );
+    }
+    const newNames = new Map(renames.map(({ from, to }) => [locatorName(from), to]));
+    for (const entry of this.keys()) entry.renameArrivals(newNames);
+    [this.#pairs, this.#oldest, this.#origins] = [undefined, undefined, undefined];
+  }
+
+  #displace(entry: KeyEntry): void {
+    this.#remove(entry);
+    if (entry.hasWork) this.#displaced.add(entry);
+  }
+
+  #remove(entry: KeyEntry): void {
+    const all = this.namesakesOf(entry.locator);
+    const [first, ...others] = all.filter((each) => each !== entry);
+    for (const each of all) this.#namesakes.delete(each);
+    if (first === undefined) this.#keys.delete(withoutBackupMark(entry.locator));
+    else this.#keys.set(first);
+    if (first !== undefined && others.length > 0) this.#namesakes.set(first, others);
+  }
+
+  /** Replaces the doubts about the keys of a device. They are never stored, because each command asks the key again. */
+  noteDoubts(serial: string, doubts: readonly (readonly [Locator, KeyEntry])[]): void {
+    for (const name of this.#doubts.keys()) if (name.startsWith(`${serial}/`)) this.#doubts.delete(name);
+    for (const [key, entry] of doubts.toReversed()) this.#doubts.set(locatorName(key), entry);
+  }
+
+  /** Returns the entry of the key that this one may be under a new name. Only its demands hold. */
+  doubtAbout(key: Locator): KeyEntry | undefined {
+    return this.#doubts.size === 0 ? undefined : this.#doubts.get(locatorName(key));
+  }
+
+  /** Returns the name of a key, its former names, and those of a key that it may be. A demand follows each of them. */
+  namesOf(key: Locator): readonly Locator[] {
+    const doubt = this.doubtAbout(key)?.locator;
+    return [key, ...this.renames.formerNames(key), ...(doubt ? [doubt, ...this.renames.formerNames(doubt)] : [])];
+  }
+
+  /** Returns the serial numbers that the name of this device has stood for, unless such a device is open too. */
+  formerSerials({ settings, description }: BoundDevice, open: readonly BoundDevice[]): readonly string[] {
+    const present = [description.serial, ...open.map((each) => each.description.serial)];
+    return this.#serialsNamed(settings.name).filter((serial) => !present.includes(serial));
+  }
+
+  #serialsNamed(name: string): readonly string[] {
+    return [...this.#deviceNames].flatMap(([serial, names]) => (names.has(name) ? serial : []));
   }
 
   *keys(): Iterable<KeyEntry> {
@@ -159,6 +289,12 @@ export class Ledger {
 
   noteName({ name, serial }: Pick<NamedDevice, 'name' | 'serial'>): void {
     this.#deviceNames.set(serial, (this.#deviceNames.get(serial) ?? new Set<string>()).add(name));
+  }
+
+  /** For a device that the running command has opened. */
+  noteOpen(device: Pick<NamedDevice, 'name' | 'serial'>): void {
+    this.noteName(device);
+    this.#openSerials.add(device.serial);
   }
 
   noteUse(serial: string, migration: string): void {
@@ -209,18 +345,32 @@ export class Ledger {
    */
   consentsOf(serial: string): readonly Choices[] {
     const possible = this.migrationsOf(serial);
-    if (possible.length <= 1) return this.choicesOf(serial);
+    const working = possible.filter((each) => this.#worksWith(each, serial));
+    if (working.length === possible.length) return this.choicesOf(serial);
     const folderOf = ({ file }: CurrentMigration): string => dirname(resolve(file));
-    const folders = possible.filter((each) => each.isOfCommand === true || this.isUsedBy(serial, each)).map(folderOf);
-    const own = possible.filter((each) => folders.length === 0 || folders.includes(folderOf(each)));
+    const folders = working.map(folderOf);
+    const isOnlyDevice = ({ from, hasOtherDevices }: CurrentMigration): boolean =>
+      !hasOtherDevices && this.#serialsNamed(from ?? '').length === 1;
+    const own = possible.filter((each) => (folders.length > 0 ? folders.includes(folderOf(each)) : isOnlyDevice(each)));
     return own.flatMap(({ choices }) => choices ?? []);
+  }
+
+  #worksWith(migration: CurrentMigration, serial: string): boolean {
+    const restoredFrom = this.#restorations.get(serial) ?? [];
+    if ([serial, ...restoredFrom].some((each) => this.isUsedBy(each, migration))) return true;
+    if (migration.isOfCommand !== true && migration.isOfFolder !== true) return false;
+    // The devices file of the command says which device has the name today.
+    const named = this.#serialsNamed(migration.from ?? '');
+    const open = named.filter((each) => this.#openSerials.has(each));
+    return open.length > 0 ? open.includes(serial) : !named.some((each) => this.isUsedBy(each, migration));
   }
 
   /** Returns the files that runs have read or put under this key, and those that a manifest lists for it now. */
   filesOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf'>): readonly ListedFile[] {
     const { locator, versionOf } = key;
     // A row names a key with all its versions, and its file may need any of them.
-    const own = versionOf === undefined ? [locator] : [locator, { ...locator, id: '', label: labelHex(versionOf) }];
+    const own =
+      versionOf === undefined ? this.namesOf(locator) : [locator, { ...locator, id: '', label: labelHex(versionOf) }];
     const files = new Map(own.flatMap((name) => this.files.of(name)).map((file) => [file.path, file]));
     for (const manifest of this.manifestsOf(locator.serial)) {
       // People also write the new name of a key into a manifest.

@@ -3,6 +3,7 @@
 import { logsUse } from '../device/abilities.ts';
 import type { KeyDevice } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
+import type { Rename } from '../keys/renames.ts';
 import type { CurrentMigration } from './current-migration.ts';
 import type { Reading } from './first-reading.ts';
 import type { TrustRecord } from './trust-record.ts';
@@ -19,6 +20,7 @@ export interface Project {
   /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
   readonly bindTrust: TrustRecord['bind'];
   recordWorking(sighting: Sighting): Promise<void>;
+  recordRenames(renames: readonly Rename[]): Promise<void>;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
   readUsage(device: KeyDevice, reported?: RecordedUse): Promise<UsageRecord | null>;
 }
@@ -30,6 +32,7 @@ export const NO_PROJECT: Project = {
   keysSince: async (_reading, keys) => keys,
   bindTrust: async () => false,
   recordWorking: () => Promise.resolve(),
+  recordRenames: () => Promise.resolve(),
   async readUsage(device) {
     if (logsUse(device)) throw new Error('an audit log can be read only with a state directory');
     return null;

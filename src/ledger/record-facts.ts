@@ -7,7 +7,7 @@ import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type 
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';
-import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from './records.ts';
+import { type CheckResult, notesOf, type RecordHead, type RecordLine, type StoredRecord } from './records.ts';
 
 /**
  * Only public objects have their digest in the name. The digest of a possible secret is salted, so it is not stable.
@@ -15,7 +15,8 @@ import { type CheckResult, notesOf, type RecordHead, type StoredRecord } from '.
 export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners' | 'name'>): string =>
   [serial, kind, id, label, isPublicObject({ kind }) ? digest : ''].join('/');
 
-export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
+export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<void> {
+  const { head, lines } = withPresentNames(record, ledger);
   const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at };
@@ -33,6 +34,7 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
     return;
   }
   if (kind === 'cut-over') {
+    ledger.knownAt = Math.max(ledger.knownAt, at);
     for await (const line of lines()) {
       if (!('key' in line)) continue;
       const entry = ledger.find(line.key);
@@ -92,6 +94,25 @@ export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): 
       edition: head.edition,
       grounds: head.grounds,
     });
+}
+
+/** The entries have the names of today, because records are added after all runs and renames. */
+function withPresentNames(record: StoredRecord, { renames }: Ledger): StoredRecord {
+  const { head } = record;
+  if (renames.newestAt <= head.at) return record;
+  async function* lines(): AsyncIterable<RecordLine> {
+    for await (const line of record.lines()) {
+      if (!('key' in line)) {
+        yield line;
+        continue;
+      }
+      const { key, result } = line;
+      const copy = result?.copy && renames.presentName(result.copy, head.at);
+      const locator = renames.presentName(key.locator, head.at, key.kcv);
+      yield { ...line, key: { ...key, locator }, ...(result && copy && { result: { ...result, copy } }) };
+    }
+  }
+  return { head, lines };
 }
 
 /**

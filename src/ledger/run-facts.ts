@@ -205,6 +205,7 @@ class RunFacts {
     this.#sightings = new Sightings(ledger);
     // A plan file can be older than its run.
     this.#plannedAt = Math.min(Date.parse(plan.createdAt), record.startedAt);
+    ledger.followRenames(this.#plannedAt);
     this.#statement = statementIn(plan.inputs);
     this.#by = witnessOf(run, plan);
     ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));

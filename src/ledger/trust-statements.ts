@@ -1,5 +1,7 @@
 /** Finds the statements under `trust` in a migration that name a key, without a device. */
-import { formsOfKey, formsOfName, formsOfOldest } from '../keys/key-name.ts';
+
+import { formsOfName, formsOfOldest } from '../keys/key-name.ts';
+import { formsOfAllNames } from '../keys/renames.ts';
 import { addTo } from '../lists-by-key.ts';
 import type { NamedObject } from '../plan-model/key-list.ts';
 import type { TrustStatement } from './current-migration.ts';
@@ -16,6 +18,6 @@ export function trustFinder(
   return (key) => {
     // The label of a key names all its versions.
     const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
-    return [...formsOfKey(key), ...formsOfOldest(key), ...whole].flatMap((form) => byForm.get(form) ?? []);
+    return [...formsOfAllNames(key), ...formsOfOldest(key), ...whole].flatMap((form) => byForm.get(form) ?? []);
   };
 }

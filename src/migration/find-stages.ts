@@ -11,10 +11,11 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { keptName } from '../keys/compact-record.ts';
 import { isHmacKey } from '../keys/hmac-hash.ts';
-import { formsOfKey } from '../keys/key-name.ts';
 import { type KeyRecord, type Locator, locatorName, shownName } from '../keys/key-record.ts';
+import { formsOfAllNames } from '../keys/renames.ts';
 import type { LeaveList } from '../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../ledger/ledger.ts';
+import { renameNotes } from '../ledger/rename-notes.ts';
 import { groupBy } from '../lists-by-key.ts';
 import { listedName, objectIn } from '../plan/selection/listed-keys.ts';
 import type { Listing } from '../plan-model/key-list.ts';
@@ -100,7 +101,16 @@ export async function findKeyStages(
   if (leftKeys) await work.caller.notice(leftKeys);
   // A command that goes on has these notes in its check.
   if (options.dryRun)
-    for (const note of unmatchedTrustNotes(migration, { serial, keys: records }, ledger))
+    for (const note of [
+      ...unmatchedTrustNotes(migration, { serial, keys: records }, ledger),
+      ...renameNotes(
+        ledger,
+        [survey.source, ...survey.targets].map(({ settings, description }) => ({
+          ...description,
+          name: settings.name,
+        })),
+      ),
+    ])
       await work.caller.notice(note);
   const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
   const isChosen = isChosenBy(listed, leave);
@@ -122,8 +132,11 @@ export async function findKeyStages(
     // The plan reports the mistakes of a manifest that cannot be read.
     const hasFiles = (key: Locator): boolean =>
       rows?.problem !== null ||
-      rows.namesOf(formsOfKey(key)).size > 0 ||
-      ledger.files.of(key).some(({ manifest }) => manifest !== other);
+      rows.namesOf(formsOfAllNames(key)).size > 0 ||
+      ledger
+        .namesOf(key)
+        .flatMap((each) => ledger.files.of(each))
+        .some(({ manifest }) => manifest !== other);
     manifests.set(name, {
       path,
       hasLostRows: rows?.lacksAny(ledger.files.seenIn(path)) === true,

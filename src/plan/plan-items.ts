@@ -3,8 +3,10 @@
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { followRenamedKeys } from '../gate/renamed-keys.ts';
 import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
+import { whyUnrecognised } from '../ledger/rename-notes.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../plan-model/causes.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import { type CountedDifference, itemName, type PlanHead, type PlanItem } from '../plan-model/model.ts';
@@ -185,13 +187,16 @@ async function keyCandidates(
   const { inputs } = context.planScope;
   const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress, pin });
   const device = devices.get(over.from)?.settings.name ?? over.from;
-  const listed =
-    list &&
-    listedKeys(
-      list,
-      keys.map(({ record }) => record),
-      { device },
-    );
+  const present = keys.map(({ record }) => record);
+  const ledger = over.isObjects ? undefined : context.gate?.ledger;
+  const old = devices.get(over.from);
+  if (ledger !== undefined && old !== undefined && salt !== null) {
+    const others = [...devices.values()].filter(({ description }) => description.serial !== old.description.serial);
+    // The list of a stage comes from a survey or a check, which has looked at the other devices already.
+    const chosen = list !== undefined && 'found' in list ? [] : keys.flatMap((key) => (key.isChosen ? key.record : []));
+    await followRenamedKeys({ ledger, old, keys: present, hasPublicKeys: true, others, chosen });
+  }
+  const listed = list && listedKeys(list, present, { device });
   const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();
@@ -204,6 +209,7 @@ async function keyCandidates(
   };
   // Only the backup of a YubiHSM can wrap an object that is no key, and it names its mechanism.
   const skipsCertificates = choosesMechanisms(playbook);
+  const doubtAbout = ({ locator }: KeyRecord) => (ledger && whyUnrecognised(ledger, locator)) ?? undefined;
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)
     .map(
@@ -212,7 +218,9 @@ async function keyCandidates(
         label: record.label,
         source: sourceOf(record),
         // An object of an unknown type is usually no key, so the steps may skip it.
-        problem: isAmbiguous ? AMBIGUOUS : (isUnclear && record.type !== 'other' && record.reason) || undefined,
+        problem: isAmbiguous
+          ? AMBIGUOUS
+          : (isUnclear && record.type !== 'other' && record.reason) || doubtAbout(record),
         ...(skipsCertificates && record.isCertificate && { skip: 'is a certificate, and no key' }),
       }),
     );
@@ -237,7 +245,6 @@ async function keyCandidates(
   if (keepsNames(playbook) && candidates.some(({ source }) => source.kind === 'key' && source.newName !== undefined))
     blocks.push('this playbook cannot give new names; take them out of the list');
   if (over.isObjects) return { candidates, warnings, blocks };
-  const present = keys.map(({ record }) => record);
   const chosen = await withPreparedRows(withListedUsages(candidates, context), context);
   const named = await withOwnIds(await withNamedSuccessors(chosen, context), context, { present, pin });
   return {

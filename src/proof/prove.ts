@@ -27,6 +27,9 @@ const EVIDENCE = {
   verify: [by.freshFingerprints, by.challenge, by.requireUsable, by.kcvIfAllowed],
   verifyByRecord: [by.recordedSample, by.recordedFingerprint, by.requirePresent, by.requireUsable],
 
+  /** A key under a new name may be the source of a recorded copy. */
+  rename: [by.freshFingerprints, by.challenge],
+
   /** A rollback deletes the copy, so a KCV is never enough. */
   rollback: [by.freshFingerprints, by.challenge, by.requireUsable, by.arrivalFingerprint],
   /** The key is a successor, or the operator has overridden the gate. So it need not prove its public key. */

@@ -100,6 +100,12 @@ export const STATE_RECORDS = {
     holds: 'The keys whose applications have changed to their successors.',
     ifLost: 'Repeat `migrate --cut-over`.',
   },
+  renames: {
+    ...LEDGER,
+    path: 'ledger/renames-*.jsonl',
+    holds: 'The keys that have proven to be recorded keys under a new name or serial number.',
+    ifLost: 'The next check recognises a key again, unless a run has worked on it under its new name.',
+  },
   decisions: {
     ...LEDGER,
     path: 'ledger/decisions-*.jsonl',

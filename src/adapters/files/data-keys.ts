@@ -2,11 +2,13 @@
  * Replaces the encrypted data key of a file, and copies the encrypted content byte for byte. As in a re-encryption, the
  * result is written beside the file and committed later.
  */
+
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { appendFileSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { recordedKey } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { canChangeTo } from '../../formats/encrypted-data/cms-recipient.ts';
@@ -192,7 +194,7 @@ async function writeKey(
 }
 
 const encryptionOf = ({ locator }: KeyRef, { mechanism, iv }: WrappedKey, aad: string): Encryption => ({
-  key: locator,
+  ...recordedKey(locator),
   algorithm: mechanism,
   iv: Buffer.from(iv ?? []).toString('hex'),
   aad,

@@ -2,11 +2,13 @@
  * Re-encrypts files: an old key decrypts the content on its device, and a new key encrypts it on another device. The
  * content passes through the memory of keyferry's processes in pieces, and never reaches a disk in plaintext.
  */
+
 import { constants, fstatSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
+import { recordedKey } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
 import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';
@@ -193,7 +195,7 @@ export const changed = (path: string, how: string): KeyferryError =>
   new KeyferryError('file-changed', `${path}: ${how}`);
 
 const encryptionOf = ({ key, algorithm, iv, aad, isIvInFront }: Omit<ContentKey, 'device'>): Encryption => ({
-  key: key.locator,
+  ...recordedKey(key.locator),
   algorithm,
   iv: Buffer.from(iv).toString('hex'),
   aad: Buffer.from(aad).toString('hex'),

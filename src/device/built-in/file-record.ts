@@ -1,7 +1,9 @@
 /** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
+
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { hasName, labelWithoutVersion } from '../../keys/key-name.ts';
 import { type Locator, locatorName } from '../../keys/key-record.ts';
+import { renamesOn } from '../../keys/renames.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
 export interface FileMark {
@@ -32,6 +34,38 @@ export interface Encryption {
   readonly isChosen?: true;
   /** For a CMS message: the element that names the certificate of the key, in hex. */
   readonly recipient?: string | undefined;
+  /** The time of the newest rename that was known for the device of `key`. Only later renames apply to that name. */
+  readonly namedAt?: number | undefined;
+  /** The former names of the key. `withPresentNames` sets them. */
+  readonly formerKeys?: readonly Locator[] | undefined;
+}
+
+/** Returns the fields with which a new record names a key. */
+export function recordedKey(key: Locator): Pick<Encryption, 'key' | 'namedAt'> {
+  const namedAt = renamesOn(key.serial)?.newestAt;
+  return namedAt === undefined ? { key } : { key, namedAt };
+}
+
+/** Returns the record with the names that its keys have today. */
+export function withPresentNames(record: ReencryptionRecord): ReencryptionRecord {
+  const { replaces, earlier } = record;
+  const [original, result] = [withPresentName(record.original), withPresentName(record.result)];
+  if (original === record.original && result === record.result && !replaces && !earlier) return record;
+  return {
+    ...record,
+    original,
+    result,
+    ...(replaces && { replaces: withPresentNames(replaces) }),
+    ...(earlier && { earlier: withPresentNames(earlier) }),
+  };
+}
+
+function withPresentName<Version extends Encryption>(version: Version): Version {
+  const renames = version.key && renamesOn(version.key.serial);
+  if (!renames) return version;
+  const key = renames.presentName(version.key, version.namedAt ?? 0);
+  const formerKeys = renames.formerNames(key);
+  return formerKeys.length === 0 ? version : { ...version, key, namedAt: renames.newestAt, formerKeys };
 }
 
 /** A fingerprint with its salt in hex. */
@@ -107,9 +141,12 @@ export function hasRecordedName({ key: recorded, isOfService, needsKeyId }: Encr
   return locatorName(recorded) === locatorName(key);
 }
 
-/** True if a cell of a manifest has the label or the id of the key. */
-export const isNameOf = (name: string | undefined, { key }: Pick<Encryption, 'key'>): boolean =>
-  name !== undefined && hasName(key, name);
+/** True if a cell of a manifest has the label or the id of the key, or a former one. */
+export const isNameOf = (
+  name: string | undefined,
+  { key, formerKeys }: Pick<Encryption, 'key' | 'formerKeys'>,
+): boolean =>
+  name !== undefined && (hasName(key, name) || formerKeys?.some((former) => hasName(former, name)) === true);
 
 /** Returns the records of the migrations before this one, newest first. */
 export function earlierRecords({ earlier }: ReencryptionRecord): readonly ReencryptionRecord[] {

@@ -65,6 +65,8 @@ export interface FileRow {
   readonly values: Readonly<Record<string, string>>;
   /** For a row without `new-key`: the other name that the plan has found for the copy or successor of its key. */
   readonly newKey?: string;
+  /** The name of today, if the row names its key by a former one. */
+  readonly oldKey?: string;
 }
 
 /** A file that the playbook's `items:` names. */

@@ -11,8 +11,8 @@ export async function objections({ context: { ledger }, question, kind, substitu
   const { locator } = question.record;
   if (others?.problem !== undefined && ledger.isCounted(locator))
     return open('unknown-needs', `another computer may need it (${others.problem.message} ${others.problem.hint})`);
-  const objection = (await others?.against(locator, 'seenAt' in substitute ? substitute.seenAt : undefined))?.find(
-    ({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding),
-  );
+  const seenAt = 'seenAt' in substitute ? substitute.seenAt : undefined;
+  const all = await Promise.all(ledger.namesOf(locator).map((name) => others?.against(name, seenAt) ?? []));
+  const objection = all.flat().find(({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding));
   return objection === undefined ? notConcerned('no-objection') : open('objected', objection.reason);
 }

@@ -1,4 +1,5 @@
 /** The other needs learn from migrations, runs and the ledger where to look. So keyferry must be able to read them. */
+import { whyUnrecognised } from '../../ledger/rename-notes.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { ObjectAtRisk } from '../at-risk.ts';
 
@@ -11,6 +12,8 @@ export async function readableRecords(atRisk: ObjectAtRisk): Promise<Answer> {
   if (atRisk.what !== 'key') return met(atRisk.stays.readableRecords());
 
   const { locator } = atRisk.old.record;
+  const doubt = whyUnrecognised(ledger, locator);
+  if (doubt !== null) return open('not-comparable', doubt);
   // The list of keys says which keys need an escrow copy, and which successor a key must have.
   const [problem] = ledger
     .migrationsOf(locator.serial)

@@ -19,6 +19,7 @@ import { isPretence, pretenceOf } from '../../gate/find-substitute.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import { Gate } from '../../gate/gate.ts';
 import { GroundsCounter } from '../../gate/grounds.ts';
+import { followRenamedKeys } from '../../gate/renamed-keys.ts';
 import { type Answers, statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -34,6 +35,7 @@ import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
 import { hasRemovedStatement } from '../../ledger/out-of-service.ts';
 import { objectName } from '../../ledger/record-facts.ts';
 import type { CheckResult, ListedObject, RecordHead } from '../../ledger/records.ts';
+import { renameNotes } from '../../ledger/rename-notes.ts';
 import { compareLocators } from '../../plan/selection/sources.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
 import { namedKey } from '../../plan-model/key-list.ts';
@@ -94,6 +96,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     others,
     withRetry(clock, () => check.readKeys()),
   );
+  await withRetry(clock, () => followRenamedKeys({ ledger, old, keys, hasPublicKeys: false, others }));
   for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
     if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
   const listOf = ({ device }: BoundDevice, listSalt = decisions.salt): Promise<readonly OtherObject[] | undefined> =>
@@ -174,6 +177,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     adapter: description.adapter,
     serial: description.serial,
   });
+  notes.push(...renameNotes(ledger, [old, ...others].map(named)));
   const simulated = [old, ...others].flatMap(({ settings, description }) =>
     description.trust === 'simulated' ? [settings.name] : [],
   );

@@ -17,6 +17,7 @@ import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Gate } from '../../gate/gate.ts';
+import { followRenamedKeys } from '../../gate/renamed-keys.ts';
 import { HMAC_TYPE, hasHmacType } from '../../keys/allowed-losses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
@@ -102,6 +103,7 @@ export async function surveyDevice(
     const at = Date.now();
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
+    await followRenamedKeys({ ledger, old: source, keys, hasPublicKeys: true, others: targets });
     // A migration brings its ledger, and its check records these keys.
     const working = knownLedger === undefined ? keys.filter((key) => worksAgain(key, ledger)) : [];
     if (working.length > 0) {

@@ -2,6 +2,7 @@
 
 import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../../keys/key-record.ts';
+import { underFormerNames } from '../../keys/renames.ts';
 import { hasFixedUses } from '../../keys/working-key.ts';
 import type { TrustStatement } from '../../ledger/current-migration.ts';
 import { addTo } from '../../lists-by-key.ts';
@@ -155,11 +156,12 @@ const namesLabel = ({ name, label = name }: KeyRow, hex: string): boolean =>
 
 function indexOf<Key extends NamedObject>(keys: readonly Key[]): ReadonlyMap<string, readonly Key[]> {
   const index = new Map<string, Key[]>();
-  for (const key of keys) {
-    for (const form of [...formsOfKey(key), ...formsOfOldest(key)]) addTo(index, form, key);
-    // Many keys can have one label or one id, and a row with both must not search through them.
-    addTo(index, formsOfKey(key).join(), key);
-  }
+  for (const key of keys)
+    for (const name of [key, ...underFormerNames(key)]) {
+      for (const form of [...formsOfKey(name), ...formsOfOldest(name)]) addTo(index, form, key);
+      // Many keys can have one label or one id, and a row with both must not search through them.
+      addTo(index, formsOfKey(name).join(), key);
+    }
   return index;
 }
 
@@ -206,13 +208,14 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
     if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);
   }
-  return (key) => {
+  const rowOf = (key: NamedObject): FoundRow | undefined => {
     const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
     const forms = [formsOfKey(key).join(), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
     const listedClass = key.class === 'public-key' ? 'public' : key.class;
     const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];
   };
+  return (key) => rowOf(key) ?? underFormerNames(key).flatMap((name) => rowOf(name) ?? [])[0];
 }
 
 /** The two halves of a pair are one key, unless the row asks for the public one. */

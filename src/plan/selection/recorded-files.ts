@@ -80,8 +80,8 @@ async function ifFinished(subject: Subject, record: ReencryptionRecord, context:
   const { devices, migration } = context;
   const mayNeedRecipient = record.result.recipient !== undefined && file.current.state === 'ready';
   if (migration === undefined || mayNeedRecipient) return {};
-  const { values = {}, newKey: renamed } = listed.row ?? {};
-  const [key, newKey] = await keysOfRow(values.key ?? '', values.new_key ?? renamed, context);
+  const { values = {}, newKey: renamed, oldKey } = listed.row ?? {};
+  const [key, newKey] = await keysOfRow(oldKey ?? values.key ?? '', renamed ?? values.new_key, context);
   if (key === undefined || newKey === undefined) return {};
   if (!hasRecordedName(record.original, key) || !hasRecordedName(record.result, newKey)) return {};
 

@@ -191,6 +191,7 @@ export function itemScope({
   // A plan keeps such an object for each of its files. With the spread at the end, V8 needs a quarter of the memory.
   const scope = { name, size, modified: row.modified, path, ...row.values };
   scope.path = path;
+  if (row.oldKey !== undefined) Object.assign(scope, { key: row.oldKey });
   return row.newKey === undefined ? scope : Object.assign(scope, { new_key: row.newKey });
 }
 

@@ -1,7 +1,9 @@
 /** Says which of the files in a manifest or a folder a stage of a migration leaves alone. */
+
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
-import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
-import { idAndLabelIn } from '../../keys/key-record.ts';
+import { formsOfName } from '../../keys/key-name.ts';
+import { locatorIn } from '../../keys/key-record.ts';
+import { formsOfAllNames } from '../../keys/renames.ts';
 import { skipFor } from '../../plan-model/causes.ts';
 import type { KeyList } from '../../plan-model/key-list.ts';
 import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
@@ -37,7 +39,7 @@ export function reasonsToSkip(
   const establishes = (fact: string): boolean => playbook.each.some(({ spec }) => spec.establishes === fact);
   const [isCertifying, isConverting] = [establishes('certificate'), establishes('result')];
   const names = list !== undefined && 'found' in list ? [...list.found.keys()] : null;
-  const forms = names && new Set(names.flatMap((name) => formsOfKey(idAndLabelIn(name))));
+  const forms = names && new Set(names.flatMap((name) => formsOfAllNames(locatorIn(name))));
   return async ({ path, row }) => {
     if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : skipFor('no-certificate');
     const key = row?.values.key;

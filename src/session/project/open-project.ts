@@ -5,6 +5,7 @@ import type { CurrentMigration } from '../../ledger/current-migration.ts';
 import { keysSince } from '../../ledger/first-reading.ts';
 import { manifestsIn } from '../../ledger/ledger.ts';
 import type { Project } from '../../ledger/project.ts';
+import { recordRenames } from '../../ledger/rename-records.ts';
 import type { TrustRecord } from '../../ledger/trust-record.ts';
 import { recordWorking } from '../../ledger/working-again.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
@@ -36,6 +37,7 @@ export async function openProject(home: string, given: GivenMigration): Promise<
       return await (await trust).bind(statement, keys);
     },
     recordWorking: (sighting) => recordWorking(home, sighting),
+    recordRenames: (renames) => recordRenames(home, renames),
     async readUsage(device, reported) {
       if (!logsUse(device)) return null;
       return await (await import('../../ledger/usage-record.ts')).recordUsage(home, device, reported);

@@ -6,6 +6,7 @@ import { firstReadings } from '../../ledger/first-reading.ts';
 import { Ledger } from '../../ledger/ledger.ts';
 import { addRecord } from '../../ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../ledger/records.ts';
+import { readRenames } from '../../ledger/rename-records.ts';
 import { addRun } from '../../ledger/run-facts.ts';
 import { sharedFolder } from '../../ledger/shared-folder.ts';
 import type { KnownRuns } from '../../standing/known-runs.ts';
@@ -42,6 +43,9 @@ export async function knownRuns(
   const ledger = new Ledger(await openProject(home, given));
   ledger.others = await otherComputersOf(home);
   ledger.firstReadings = await firstReadings(home);
+  const damage: KeyferryError[] = [];
+  for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error))))
+    ledger.renames.add(rename);
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {
@@ -59,10 +63,17 @@ export async function knownRuns(
     unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
     if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
   };
+  // `unknownFiles` reports a newer record. Without its renames, a key would lose its files.
+  for (const error of damage.filter(({ code }) => code !== 'journal-newer')) {
+    noteUnreadable(error);
+    ledger.unknownRecords.push(error.message);
+  }
+  ledger.followRenames();
   for (const folder of [home, sharedFolder(home)])
     for (const error of await unknownFiles(folder)) noteUnreadable(error);
   for (const record of await storedRecords(home, ledger, noteUnreadable))
     await addRecord(ledger, record).catch(noteUnreadable);
+  ledger.publishRenames();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable, wavesOfRuns };
 }

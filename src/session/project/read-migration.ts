@@ -31,7 +31,8 @@ const FORMAT = STATE_RECORDS.migration.version;
 export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
-export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder' | 'history'>;
+export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder' | 'history'> &
+  Partial<Pick<SessionOptions, 'devices'>>;
 
 interface MigrationRecord {
   readonly format: typeof FORMAT;
@@ -134,9 +135,12 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
   };
   watch(stateFolder(home, 'migration'));
   const nearby = [resolve(USUAL_MIGRATION), join(dirname(resolve(home)), USUAL_MIGRATION)].map(watch);
+  const folders = [given.folder ?? '.', ...(given.devices === undefined ? [] : [dirname(given.devices)])].map(realPath);
+  const isOfFolder = ({ path }: MigrationLocation): boolean => folders.includes(realPath(dirname(path)));
   const places: readonly MigrationLocation[] = [
     ...(given.migrationFile === undefined ? [] : [{ path: resolve(given.migrationFile) }]),
-    ...(await recordedPlaces(home)),
+    // Two folders can give their migrations one name, and only the first of them counts.
+    ...(await recordedPlaces(home)).toSorted((a, b) => Number(isOfFolder(b)) - Number(isOfFolder(a))),
     ...nearby.filter(isMigrationFile).map((path) => ({ path })),
   ];
   const migrations: CurrentMigration[] = [];
@@ -159,6 +163,8 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
       ...current,
       file: shown(place.path),
       isOfCommand,
+      isOfFolder: isOfFolder(place),
+      hasOtherDevices: liesBesideOtherDevices(place.path, given.devices),
       choices: isReplaced ? undefined : current.choices,
     });
   }
@@ -166,6 +172,12 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
     migrations: [...migrations, ...missing.filter(({ name }) => migrations.every((found) => found.name !== name))],
     hasChanged: () => [...versions].some(([path, version]) => versionOf(path) !== version),
   };
+}
+
+function liesBesideOtherDevices(file: string, devices: string | undefined): boolean {
+  if (devices === undefined || !existsSync(devices)) return false;
+  const beside = join(dirname(file), 'devices.yaml');
+  return existsSync(beside) && realPath(beside) !== realPath(devices);
 }
 
 /** Reads the lists of a migration. `watch` gets the path of each of them. */

@@ -2,6 +2,7 @@
  * Gives the keys that existed before a run the attributes that they had then. The device shows what is left to do, so
  * a second attempt repeats nothing.
  */
+
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import {
   type AttributeChange,
@@ -24,6 +25,7 @@ import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { type AttributeHistory, type ChangedKey, undoStepOf } from './attribute-history.ts';
 import type { GatedRun } from './pass-gate.ts';
+import { presentNameOf } from './present-name.ts';
 
 /** Says what can be restored on one key now. */
 export interface Restoration {
@@ -74,15 +76,21 @@ async function itemFailure(run: GatedRun, error: unknown): Promise<KeyferryError
 }
 
 /** A key without a use may have no fingerprint any more, so only another fingerprint shows another key. */
-async function findKey(run: GatedRun, { holder, names }: ChangedKey): Promise<KeyRecord | null> {
+async function findKey(run: GatedRun, { holder, names, attributes }: ChangedKey): Promise<KeyRecord | null> {
   const bound = boundDevice(run.devices, holder);
   const material = materialOf(names[0], run.plan.salt);
-  for (const name of namesToTry(names)) {
+  const keyNamed = async (name: Locator): Promise<KeyRecord | null> => {
     const record = await readIfThere(bound, refOn(bound, name, material));
-    if (record === null || locatorName(record.locator) !== locatorName(name)) continue;
-    if (material === undefined || (await oldKeyHas(bound, name, material)) !== false) return record;
+    if (record === null || locatorName(record.locator) !== locatorName(name)) return null;
+    return material === undefined || (await oldKeyHas(bound, name, material)) !== false ? record : null;
+  };
+  for (const name of namesToTry(names)) {
+    const record = await keyNamed(name);
+    if (record !== null) return record;
   }
-  return null;
+  // A rollback must not undo a name that somebody has chosen after the run.
+  const renamed = attributes.some(isRenaming) ? null : await presentNameOf(run, bound, names[0]);
+  return renamed && (await keyNamed(renamed));
 }
 
 /** An interrupted rollback may have restored the label and not yet the id, or the other way round. */
@@ -117,7 +125,10 @@ function whyRetired(run: GatedRun, { names }: ChangedKey, history: AttributeHist
     if (entry === undefined || !concernsStep1) return outOfService(entry)?.by;
     return outOfService(entry)?.by ?? (isOff(entry.encryption) ? entry.encryption.by : firstStepBeside(entry, run));
   };
-  const concerned = isRenaming(history) ? names.slice(1) : names;
+  const plannedAt = Date.parse(run.plan.createdAt);
+  const concerned = (isRenaming(history) ? names.slice(1) : names).map((name) =>
+    gate.ledger.renames.presentName(name, plannedAt),
+  );
   const retiring = concerned.map((locator) => retirementOf(gate.ledger.find({ locator }))?.run ?? id);
   const other = retiring.find((each) => each !== id);
   if (other === undefined) return null;

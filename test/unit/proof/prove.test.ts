@@ -74,6 +74,7 @@ const ORDERS: Readonly<Record<Purpose, readonly Kind[]>> = {
   run: ['fresh', 'challenge', 'kcv'],
   verify: ['fresh', 'challenge', 'kcv'],
   verifyByRecord: ['recorded'],
+  rename: ['fresh', 'challenge'],
   rollback: ['fresh', 'challenge', 'recorded'],
   rollbackByRecord: ['recorded'],
   gate: ['fresh', 'recorded', 'challenge', 'kcv'],

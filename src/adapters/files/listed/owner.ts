@@ -1,7 +1,12 @@
 /** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
 
 import type { OpenDevices } from '../../../device/built-in/connection.ts';
-import { type FileReading, isFormerKey, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import {
+  type FileReading,
+  isFormerKey,
+  type ReencryptionRecord,
+  withPresentNames,
+} from '../../../device/built-in/file-record.ts';
 import type {
   FileState,
   FileStates,
@@ -78,12 +83,14 @@ export class ListedFileOwner implements FileStates {
   }
 
   recordOf(path: string): ReencryptionRecord | null {
-    return this.#file(path).record;
+    const { record } = this.#file(path);
+    // A check reads the records before it looks for renamed keys.
+    return record && withPresentNames(record);
   }
 
   async observe(path: string): Promise<FileReading> {
     const known = this.#file(path);
-    known.reading ??= await readListedFile(path, known.record);
+    known.reading ??= await readListedFile(path, known.record && withPresentNames(known.record));
     return known.reading;
   }
 

@@ -14,7 +14,12 @@ import { createHash } from 'node:crypto';
 import { lstatSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { FileServices } from '../../../device/built-in/connection.ts';
-import type { FileReading, ReencryptionRecord, ReencryptionState } from '../../../device/built-in/file-record.ts';
+import {
+  type FileReading,
+  type ReencryptionRecord,
+  type ReencryptionState,
+  withPresentNames,
+} from '../../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { statIfThere, textIfThere } from '../../../storage/read-file.ts';
 import { writeWholeFile } from '../../../storage/write-file.ts';
@@ -41,7 +46,8 @@ export function readRecord(path: string, file = recordPath(path)): ReencryptionR
     const record = JSON.parse(text) as ReencryptionRecord;
     if (record.format > 2) throw failure(`${file} was written by a newer version of keyferry`);
     const isRecord = [1, 2].includes(record.format);
-    if (isRecord && typeof record.original === 'object' && typeof record.result === 'object') return record;
+    if (isRecord && typeof record.original === 'object' && typeof record.result === 'object')
+      return withPresentNames(record);
   } catch (cause) {
     if (cause instanceof KeyferryError) throw cause;
     const code = (cause as NodeJS.ErrnoException).code;

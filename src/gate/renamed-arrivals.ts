@@ -1,0 +1,79 @@
+/** Finds the successors and copies that have a new name, or whose device has a new serial number. */
+import type { BoundDevice } from '../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
+import { recogniseKey } from '../keys/recognise-key.ts';
+import type { Arrival } from '../ledger/entry.ts';
+import type { FoundRename, Ledger } from '../ledger/ledger.ts';
+import { type Material, materialOf, provesMaterial, readIfThere, refOn, saltBytes } from '../proof/material.ts';
+import { DeviceIndex } from './device-index.ts';
+
+/** A failure with one key proves nothing. The question about that key meets the failure again, and reports it. */
+export function nullForKey(error: unknown): null {
+  if (error instanceof KeyferryError && error.scope !== 'run') return null;
+  throw error;
+}
+
+/** Returns the fingerprint of the key with the salt and the method of `like`. A private key is not used for it. */
+export async function fingerprintNow(holder: BoundDevice, locator: Locator, like: Material): Promise<Material | null> {
+  const key = refOn(holder, { ...locator, fingerprint: null });
+  const request = { key, salt: saltBytes(like.salt), methods: [like.fingerprint.method] };
+  const fingerprint = await holder.device.fingerprint(request).catch(nullForKey);
+  return fingerprint && { fingerprint, salt: like.salt };
+}
+
+interface Devices {
+  readonly old: BoundDevice;
+  readonly holders: readonly BoundDevice[];
+}
+
+export async function renamedArrivals(
+  ledger: Ledger,
+  keys: readonly KeyRecord[],
+  { old, holders }: Devices,
+): Promise<readonly FoundRename[]> {
+  const renames: FoundRename[] = [];
+  for (const holder of holders) {
+    const index = new DeviceIndex(holder);
+    const serials = [holder.description.serial, ...ledger.formerSerials(holder, [old, ...holders])];
+    const arrivalOf = (key: KeyRecord): Arrival | undefined => {
+      const arrivals = ledger.find(key)?.arrivals.filter(({ state }) => state !== 'deleted') ?? [];
+      const [arrival] = serials.flatMap((serial) => arrivals.filter(({ locator }) => locator.serial === serial));
+      // The gate finds a copy by its material. Only the records of listed files need its name.
+      const isNeeded =
+        arrival?.kind === 'successor' || (ledger.namesFiles && arrival && ledger.filesOf(key).length > 0);
+      return isNeeded ? arrival : undefined;
+    };
+    await inParallel(keys.filter(arrivalOf), keysAtOnce([holder]), async (key) => {
+      const arrival = arrivalOf(key);
+      const to = arrival && (await newNameOf(arrival, index, ledger).catch(nullForKey));
+      if (arrival && to) renames.push({ from: arrival.locator, to, kcv: null });
+    });
+  }
+  return renames;
+}
+
+/** Returns null if the key still has its name, or if no key of the device proves to be this one. */
+async function newNameOf({ by, locator }: Arrival, index: DeviceIndex, ledger: Ledger): Promise<Locator | null> {
+  const holder = index.bound;
+  const material = materialOf(locator, by.salt);
+  if (material === undefined) return null;
+  const namesake = { ...locator, serial: holder.description.serial, uniqueId: undefined };
+  const isProven = async (key: Locator): Promise<boolean> =>
+    recogniseKey({ locator }, { locator: key }, (await provesMaterial(holder, key, material)) === true) === 'same';
+  if (namesake.serial !== locator.serial) {
+    if (await isProven(namesake)) return namesake;
+  } else if ((await readIfThere(holder, refOn(holder, locator, material))) !== null) {
+    const now = await fingerprintNow(holder, locator, material);
+    // A sample is random, so it differs from every fingerprint.
+    if (now === null || material.fingerprint.sample || now.fingerprint.value === material.fingerprint.value)
+      return null;
+  }
+  const others = (await index.withMaterial(material)).filter(
+    (key) => locatorName(key) !== locatorName(namesake) && ledger.originOf(key) === undefined,
+  );
+  const hinted = others.filter((key) => recogniseKey({ locator }, { locator: key }) !== 'other');
+  for (const key of new Set([...hinted, ...others])) if (await isProven(key)) return key;
+  return null;
+}

@@ -1,0 +1,230 @@
+/**
+ * Finds the keys that have got another name since the ledger has recorded them, and lets their facts follow. A
+ * device is asked for material only if a recorded name has vanished, or if it seems to find another key now.
+ */
+import { type BoundDevice, isKind } from '../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { type KeyRecord, keyKind, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
+import { type KeySigns, type Recognition, recogniseKey } from '../keys/recognise-key.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { addTo, groupBy } from '../lists-by-key.ts';
+import { hasMaterial, type Material, materialOf, provesMaterial, refOn, saltBytes } from '../proof/material.ts';
+import { prove } from '../proof/prove.ts';
+import { fingerprintNow, nullForKey, renamedArrivals } from './renamed-arrivals.ts';
+
+export interface KeyReading {
+  readonly ledger: Ledger;
+  readonly old: BoundDevice;
+  /** All keys that the old device has now. */
+  readonly keys: readonly KeyRecord[];
+  /** True if the list has the public keys too. */
+  readonly hasPublicKeys: boolean;
+  readonly others: readonly BoundDevice[];
+  /** The keys whose copies and successors the command is about to look at. Default: all. */
+  readonly chosen?: readonly KeyRecord[];
+}
+
+/** Elsewhere, an identifier of the device is part of the name, or nobody can change a name. */
+const hasChangingNames = ({ settings }: BoundDevice): boolean =>
+  isKind(settings, 'pkcs11') || isKind(settings, 'yubihsm');
+
+export async function followRenamedKeys(reading: KeyReading): Promise<void> {
+  const { ledger, old, keys, others, chosen = keys } = reading;
+  if (ledger.isEmpty) return;
+  if (hasChangingNames(old)) await followOldKeys(reading);
+  await ledger.follow(await renamedArrivals(ledger, chosen, { old, holders: others.filter(hasChangingNames) }));
+  for (const { locator } of keys) ledger.renames.notePresent(locator);
+}
+
+async function followOldKeys(reading: KeyReading): Promise<void> {
+  const { ledger, old } = reading;
+  const missing = new Set(await missingEntries(reading));
+  const suspects = new Suspects([...missing]);
+  const unrecorded = missing.size === 0 ? [] : reading.keys.filter((key) => isUnrecorded(key, missing, ledger));
+  const matches = await inParallel(unrecorded, keysAtOnce([old]), (key) => matchesOf(key, suspects, reading));
+  // One secret can have several names. Then the key that has kept a part of the name is the renamed one.
+  const ranked = matches.flat().sort((a, b) => rankOf(b) - rankOf(a));
+  const taken = new Set<KeyEntry | KeyRecord>();
+  const proven: Match[] = [];
+  for (const match of ranked) {
+    const { entry, key, answer } = match;
+    if (answer !== 'same' || taken.has(entry) || taken.has(key)) continue;
+    taken.add(entry).add(key);
+    proven.push(match);
+  }
+  await ledger.follow(proven.map(({ entry, key }) => ({ from: entry.locator, to: key.locator, kcv: entry.kcv })));
+  const doubts = ranked.filter(
+    ({ entry, key, answer }) => answer === 'perhaps' && entry.hasHistory && !taken.has(entry) && !taken.has(key),
+  );
+  ledger.noteDoubts(
+    old.description.serial,
+    doubts.map(({ entry, key }) => [key.locator, entry]),
+  );
+}
+
+interface Match {
+  readonly entry: KeyEntry;
+  readonly key: KeyRecord;
+  readonly answer: Recognition;
+}
+
+const rankOf = ({ entry: { locator: then }, key: { locator: now } }: Match): number =>
+  2 * Number(then.id === now.id) + Number(then.label === now.label);
+
+/** A key that was only seen, or only compared by a check, has no facts that it could lose. */
+function isUnrecorded(key: KeyRecord, missing: ReadonlySet<KeyEntry>, ledger: Ledger): boolean {
+  const entry = ledger.find(key);
+  return isOwnKey(key, ledger) && (entry === undefined || !entry.hasWork || missing.has(entry));
+}
+
+const isOwnKey = ({ locator, isLogin }: Pick<KeyRecord | KeyEntry, 'locator' | 'isLogin'>, ledger: Ledger): boolean =>
+  !isLogin && (locator.class === 'public' ? !ledger.isTemporary(locator) : ledger.isCounted(locator));
+
+/** Returns the entries of the keys that have vanished from their names, although no run has destroyed them. */
+async function missingEntries({ ledger, old, keys, hasPublicKeys, others }: KeyReading): Promise<readonly KeyEntry[]> {
+  const isPresent = new Uint8Array(ledger.size);
+  const newcomers = new Set<string>();
+  for (const key of keys) {
+    const entry = ledger.find(key);
+    if (entry !== undefined) isPresent[entry.row] = 1;
+    else if (key.kcv === null && isOwnKey(key, ledger)) for (const part of partsOf(key.locator)) newcomers.add(part);
+  }
+  const serials = new Set([old.description.serial, ...ledger.formerSerials(old, others)]);
+  const missing: KeyEntry[] = [];
+  const rivalled: KeyEntry[] = [];
+  for (const entry of ledger.allKeys()) {
+    const { locator } = entry;
+    if (!serials.has(locator.serial) || (locator.class === 'public' && !hasPublicKeys)) continue;
+    if (isPresent[entry.row] !== 1) {
+      if (entry.destroyed === undefined && isOwnKey(entry, ledger)) missing.push(entry);
+    } else if (newcomers.size > 0 && entry.hasWork && partsOf(locator).some((part) => newcomers.has(part)))
+      rivalled.push(entry);
+  }
+  // Without a check value, only the material shows that a new key has taken the name of the renamed one.
+  const isDisplaced = await inParallel(rivalled, keysAtOnce([old]), async (entry) => {
+    const [material] = materialsOf(entry);
+    const now = material && (await fingerprintNow(old, entry.locator, material));
+    return Boolean(now && now.fingerprint.value !== material?.fingerprint.value);
+  });
+  return [...missing, ...rivalled.filter((_, at) => isDisplaced[at])];
+}
+
+const kindOf = ({ class: keyClass, type }: Locator): string => `${keyClass}/${type}`;
+const partsOf = (key: Locator): readonly string[] => [`${kindOf(key)}/id ${key.id}`, `${kindOf(key)}/${key.label}`];
+
+/** The fingerprints of the runs come first, because the facts are about the key that those runs have seen. */
+function materialsOf({ arrivals, packings, compared, mark }: KeyEntry): readonly Material[] {
+  const sources = [...arrivals, ...packings].flatMap(({ by, source }) => (source ? { by, fingerprint: source } : []));
+  return [...sources, ...(compared ? [compared] : []), ...(mark ? [mark] : [])].map(({ by, fingerprint }) => ({
+    fingerprint,
+    salt: by.salt,
+  }));
+}
+
+/** Finds the missing entries to which a key may belong, so that no key is compared with all of them. */
+class Suspects {
+  readonly #byHint = new Map<string, KeyEntry[]>();
+  readonly #byFingerprint = new Map<string, KeyEntry[]>();
+  /** For each kind of key: one fingerprint of each salt and method. */
+  readonly #examples = new Map<string, Map<string, Material>>();
+
+  constructor(missing: readonly KeyEntry[]) {
+    for (const entry of missing) for (const hint of hintsOf(entry)) addTo(this.#byHint, hint, entry);
+    for (const [kind, entries] of groupBy(missing, ({ locator }) => kindOf(locator))) {
+      const examples = new Map<string, Material>();
+      for (const entry of entries)
+        for (const material of materialsOf(entry)) {
+          examples.set(`${material.salt} ${material.fingerprint.method}`, material);
+          addTo(this.#byFingerprint, material.fingerprint.value, entry);
+        }
+      this.#examples.set(kind, examples);
+    }
+  }
+
+  withHint(key: KeyRecord): readonly KeyEntry[] {
+    return [...new Set(hintsOf(key).flatMap((hint) => this.#byHint.get(hint) ?? []))];
+  }
+
+  async withFingerprint(old: BoundDevice, { locator }: KeyRecord): Promise<readonly KeyEntry[]> {
+    for (const example of this.#examples.get(kindOf(locator))?.values() ?? []) {
+      const now = await fingerprintNow(old, locator, example);
+      const entries = now && this.#byFingerprint.get(now.fingerprint.value);
+      if (entries) return [...new Set(entries)];
+    }
+    return [];
+  }
+}
+
+function hintsOf({ locator, kcv }: Pick<KeyRecord, 'locator' | 'kcv'>): readonly string[] {
+  const hints = Object.entries({ id: locator.id, label: locator.label, kcv });
+  return hints.flatMap(([name, value]) => (value ? `${kindOf(locator)}/${name} ${value}` : []));
+}
+
+async function matchesOf(listed: KeyRecord, suspects: Suspects, reading: KeyReading): Promise<readonly Match[]> {
+  const { old, ledger } = reading;
+  const isNew = ledger.find(listed) === undefined;
+  // A list can lack the check values.
+  const key = listed.kcv === null && listed.class === 'secret' ? await withKcv(old, listed) : listed;
+  const judge = async (entries: readonly KeyEntry[], isSimilar: boolean): Promise<Match[]> => {
+    const matches: Match[] = [];
+    for (const entry of entries)
+      if (locatorName(entry.locator) !== locatorName(key.locator) && (isNew || entry.hasHistory))
+        matches.push({ entry, key, answer: await recognise(entry, key, isSimilar, reading) });
+    return matches;
+  };
+  const hinted = await judge(suspects.withHint(key), false);
+  if (hinted.some(({ answer }) => answer === 'same')) return hinted;
+  return [...hinted, ...(await judge(await suspects.withFingerprint(old, key), true))];
+}
+
+async function withKcv(old: BoundDevice, key: KeyRecord): Promise<KeyRecord> {
+  const read = await old.device.read(refOn(old, key.locator), { kcv: true }).catch(nullForKey);
+  return { ...key, kcv: read?.kcv ?? null };
+}
+
+/** `isSimilar`: the key has a recorded fingerprint. For a private key, that may be only the word of its public key. */
+async function recognise(
+  entry: KeyEntry,
+  key: KeyRecord,
+  isSimilar: boolean,
+  reading: KeyReading,
+): Promise<Recognition> {
+  const tag = isSimilar ? 'fingerprint' : undefined;
+  const recorded: KeySigns = { locator: entry.locator, kcv: entry.kcv, tag };
+  const present: KeySigns = { locator: key.locator, kcv: key.kcv, tag };
+  if (recogniseKey(recorded, present) === 'other' || (entry.kind !== '' && entry.kind !== keyKind(key))) return 'other';
+  const proof = (await proofByRecords(entry, key, reading.old)) ?? (await proofByCopy(entry, key, reading));
+  const hasNewUse = usesIn(key.attributes).some((use) => !entry.everUses.includes(use));
+  // A non-exportable key of a YubiHSM keeps its id and its label for life.
+  const hasFixedName =
+    isKind(reading.old.settings, 'yubihsm') && !key.exportable && entry.locator.serial === key.locator.serial;
+  return proof === null && (hasNewUse || hasFixedName) ? 'other' : recogniseKey(recorded, present, proof);
+}
+
+async function proofByRecords(entry: KeyEntry, { locator }: KeyRecord, old: BoundDevice): Promise<boolean | null> {
+  for (const material of materialsOf(entry)) {
+    const isSame = await provesMaterial(old, locator, material).catch(nullForKey);
+    if (isSame !== null) return isSame;
+  }
+  return null;
+}
+
+/** A key that has lost the use for its recorded fingerprint may still have a method in common with its copy. */
+async function proofByCopy(entry: KeyEntry, key: KeyRecord, { old, others }: KeyReading): Promise<boolean | null> {
+  for (const { by, kind, state, locator, isCompared } of entry.arrivals) {
+    const holder = others.find(({ description }) => description.serial === locator.serial);
+    if (holder === undefined || kind === 'successor' || state !== 'holds' || !isCompared) continue;
+    try {
+      // The material of a key in a service never changes.
+      if (kind === 'copy' && (await hasMaterial(holder, locator, materialOf(locator, by.salt))) !== true) continue;
+      const source = { bound: old, key: refOn(old, { ...key.locator, fingerprint: null }) };
+      const copy = { bound: holder, key: refOn(holder, { ...locator, fingerprint: null }) };
+      const proof = await prove('rename', { source, copy, salt: saltBytes(by.salt), known: null });
+      if (proof !== null) return proof.isSame;
+    } catch (error) {
+      nullForKey(error);
+    }
+  }
+  return null;
+}

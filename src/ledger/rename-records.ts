@@ -1,0 +1,39 @@
+/** Stores the renames that one command has proven. Older records keep the names that their keys had then. */
+import { KeyferryError } from '../errors/keyferry-error.ts';
+import { locatorName } from '../keys/key-record.ts';
+import type { Rename } from '../keys/renames.ts';
+import { STATE_RECORDS } from '../storage/state-records.ts';
+import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from './records.ts';
+import { sharedFolder } from './shared-folder.ts';
+
+const FORMAT = STATE_RECORDS.renames.version;
+
+const nameOf = ({ from, to, at }: Rename): string => `${at} ${locatorName(from)} ${locatorName(to)}`;
+
+export async function recordRenames(home: string, renames: readonly Rename[]): Promise<void> {
+  const path = ledgerPath(home, 'renames', renames.map(nameOf).join());
+  await writeLines(path, 'The new names of keys', { format: FORMAT, total: renames.length }, renames);
+}
+
+/** Returns the renames of all computers, oldest first. `onError` gets the error of each file that cannot be read. */
+export async function readRenames(home: string, onError: (error: unknown) => undefined): Promise<readonly Rename[]> {
+  const renames = new Map<string, Rename>();
+  for (const folder of [home, sharedFolder(home)])
+    for (const path of await recordPaths(folder, ['renames']))
+      for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
+  return [...renames.values()].sort((a, b) => a.at - b.at);
+}
+
+async function renamesIn(path: string): Promise<readonly Rename[]> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'Restore this file from a backup. Without one, delete it, and give the renamed keys their former names.',
+    });
+  const values: object[] = [];
+  for await (const value of valuesIn(path, damaged)) values.push(value);
+  const [{ format = 0, total } = {}, ...lines] = values as [{ format?: number; total?: number }?, ...Partial<Rename>[]];
+  if (format > FORMAT) throw newerRecord(path);
+  const renames = lines.filter((line): line is Rename => Boolean(line.from && line.to && line.at));
+  if (renames.length !== total) throw damaged('it lacks lines');
+  return renames;
+}
