@@ -35,6 +35,7 @@ export async function followRenamedKeys(reading: KeyReading): Promise<void> {
   if (hasChangingNames(old)) await followOldKeys(reading);
   await ledger.follow(await renamedArrivals(ledger, chosen, { old, holders: others.filter(hasChangingNames) }));
   for (const { locator } of keys) ledger.renames.notePresent(locator);
+  ledger.publishRenames();
 }
 
 async function followOldKeys(reading: KeyReading): Promise<void> {
@@ -43,24 +44,25 @@ async function followOldKeys(reading: KeyReading): Promise<void> {
   const suspects = new Suspects([...missing]);
   const unrecorded = missing.size === 0 ? [] : reading.keys.filter((key) => isUnrecorded(key, missing, ledger));
   const matches = await inParallel(unrecorded, keysAtOnce([old]), (key) => matchesOf(key, suspects, reading));
-  // One secret can have several names. Then the key that has kept a part of the name is the renamed one.
-  const ranked = matches.flat().sort((a, b) => rankOf(b) - rankOf(a));
-  const taken = new Set<KeyEntry | KeyRecord>();
-  const proven: Match[] = [];
-  for (const match of ranked) {
-    const { entry, key, answer } = match;
-    if (answer !== 'same' || taken.has(entry) || taken.has(key)) continue;
-    taken.add(entry).add(key);
-    proven.push(match);
-  }
+  const { proven, hinted } = chooseMatches(matches.flat());
   await ledger.follow(proven.map(({ entry, key }) => ({ from: entry.locator, to: key.locator, kcv: entry.kcv })));
-  const doubts = ranked.filter(
-    ({ entry, key, answer }) => answer === 'perhaps' && entry.hasHistory && !taken.has(entry) && !taken.has(key),
-  );
-  ledger.noteDoubts(
-    old.description.serial,
-    doubts.map(({ entry, key }) => [key.locator, entry]),
-  );
+  const hints = hinted.map(({ entry, key }) => ({ key: key.locator, recorded: entry.locator }));
+  ledger.renames.setHints(old.description.serial, hints);
+}
+
+/** Gives each entry at most one key. A hint to an entry with a history outweighs a proof for one that was only seen. */
+function chooseMatches(matches: readonly Match[]): Readonly<Record<'proven' | 'hinted', readonly Match[]>> {
+  // One secret can have several names. Then the key that has kept a part of the name is the renamed one.
+  const ranked = matches.toSorted((a, b) => rankOf(b) - rankOf(a));
+  const taken = new Set<KeyEntry | KeyRecord>();
+  const isFree = ({ entry, key }: Match): boolean => !taken.has(entry) && !taken.has(key);
+  const having = (answer: Recognition, hasHistory: boolean): readonly Match[] =>
+    ranked.filter((match) => match.answer === answer && match.entry.hasHistory === hasHistory);
+  const take = (match: Match): boolean => isFree(match) && Boolean(taken.add(match.entry).add(match.key));
+  const proven = having('same', true).filter(take);
+  const hinted = having('perhaps', true).filter(isFree);
+  for (const { key } of hinted) taken.add(key);
+  return { proven: [...proven, ...having('same', false).filter(take)], hinted };
 }
 
 interface Match {
@@ -174,7 +176,7 @@ async function matchesOf(listed: KeyRecord, suspects: Suspects, reading: KeyRead
     return matches;
   };
   const hinted = await judge(suspects.withHint(key), false);
-  if (hinted.some(({ answer }) => answer === 'same')) return hinted;
+  if (hinted.some(({ answer, entry }) => answer === 'same' && entry.hasHistory)) return hinted;
   return [...hinted, ...(await judge(await suspects.withFingerprint(old, key), true))];
 }
 

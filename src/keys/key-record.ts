@@ -313,6 +313,8 @@ export interface KeyRef {
   readonly record?: KeyRecord;
   /** The salt of the locator's fingerprint, in hex. Absent: the salt of the plan. */
   readonly salt?: string;
+  /** The name of the other half of the pair on the source, if it differs from that of this key. */
+  readonly otherHalf?: Pick<Locator, 'id' | 'label'>;
   /** The name that a list of keys gives to the copy or successor of this key. */
   readonly newName?: NewName;
   /** The hash that a list of keys names for this HMAC key. */

@@ -34,14 +34,55 @@ export class Renames {
   /** Maps each label and id that a key has given up to true if a key has it now. */
   readonly #isTaken = new Map<string, boolean>();
 
+  /** Maps the name of a key to the recorded name to which only a hint connects it. */
+  readonly #hinted = new Map<string, Readonly<Record<'key' | 'recorded', Locator>>>();
+
   /** Renames must be added from the oldest to the newest. */
   add(rename: Rename): void {
     this.all.push(rename);
     const [from, to] = [locatorName(rename.from), locatorName(rename.to)];
     this.#byFormerName.set(from, [...(this.#byFormerName.get(from) ?? []), rename]);
     this.#byNewName.set(to, [...(this.#byNewName.get(to) ?? []), rename]);
-    for (const part of Object.values(partsOf({ ...rename.from, serial: rename.to.serial })))
-      this.#isTaken.set(part, false);
+    this.#vacate(rename.from, rename.to);
+  }
+
+  #vacate(former: Locator, { serial }: Locator): void {
+    for (const part of Object.values(partsOf({ ...former, serial }))) this.#isTaken.set(part, false);
+  }
+
+  /** Replaces the hints about the keys of a device. If a key comes twice, its first hint counts. */
+  setHints(serial: string, hints: readonly Readonly<Record<'key' | 'recorded', Locator>>[]): void {
+    for (const [name, { key }] of this.#hinted) if (key.serial === serial) this.#hinted.delete(name);
+    for (const hint of hints.toReversed()) {
+      this.#hinted.set(locatorName(hint.key), hint);
+      this.#vacate(hint.recorded, hint.key);
+    }
+  }
+
+  /** Returns the recorded name that this key may have had, although it cannot prove that. */
+  hintedName(key: Locator): Locator | undefined {
+    return this.#hinted.size === 0 ? undefined : this.#hinted.get(locatorName(key))?.recorded;
+  }
+
+  /** Returns the former names of the key, and the names of a key that it may be. */
+  possibleNames(key: Locator): readonly Locator[] {
+    const hinted = this.hintedName(key);
+    return hinted === undefined
+      ? this.formerNames(key)
+      : [...this.formerNames(key), hinted, ...this.formerNames(hinted)];
+  }
+
+  /** The `locatorName` of each recorded key to which a hint leads. */
+  get doubted(): ReadonlySet<string> {
+    return new Set([...this.#hinted.values()].map(({ recorded }) => locatorName(recorded)));
+  }
+
+  get serials(): ReadonlySet<string> {
+    const keys = [
+      ...this.all.flatMap(({ from, to }) => [from, to]),
+      ...[...this.#hinted.values()].map(({ key }) => key),
+    ];
+    return new Set(keys.map(({ serial }) => serial));
   }
 
   get newestAt(): number {
@@ -67,9 +108,9 @@ export class Renames {
     return hasLeft ? NONE : [arrival.from, ...this.formerNames(arrival.from, arrival.at)];
   }
 
-  /** Like `formerNames`, without a label or id that another key has now. A row with that name means the other key. */
+  /** Like `possibleNames`, without a label or id that another key has now. A row with that name means that key. */
   freeFormerNames(key: Locator): readonly Locator[] {
-    return this.formerNames(key).filter((former) => {
+    return this.possibleNames(key).filter((former) => {
       const parts = partsOf({ ...former, serial: key.serial });
       return (['label', 'id'] as const).every(
         (part) => former[part] === key[part] || former[part] === '' || this.#isTaken.get(parts[part]) !== true,
@@ -79,7 +120,7 @@ export class Renames {
 
   /** Notes a key that exists today. */
   notePresent(key: Locator): void {
-    if (this.all.length === 0) return;
+    if (this.#isTaken.size === 0) return;
     for (const part of Object.values(partsOf(key))) if (this.#isTaken.has(part)) this.#isTaken.set(part, true);
   }
 }
@@ -92,7 +133,7 @@ const BY_DEVICE = new Map<string, Renames>();
 
 export function publishRenames(renames: Renames, serials: Iterable<string>): void {
   for (const serial of serials) BY_DEVICE.delete(serial);
-  for (const { from, to } of renames.all) BY_DEVICE.set(from.serial, renames).set(to.serial, renames);
+  for (const serial of renames.serials) BY_DEVICE.set(serial, renames);
 }
 
 export const renamesOn = (serial: string | undefined): Renames | undefined => BY_DEVICE.get(serial ?? '');

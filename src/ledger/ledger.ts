@@ -111,10 +111,8 @@ export class Ledger {
   readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
   /** Maps the first key with a name to the other keys that have it. */
   readonly #namesakes = new Map<KeyEntry, KeyEntry[]>();
-  /** The entries with a history whose names other keys have taken. Their keys may still exist under new names. */
-  readonly #displaced = new Set<KeyEntry>();
-  /** Maps the `locatorName` of a key to the entry to which only a hint connects it. */
-  readonly #doubts = new Map<string, KeyEntry>();
+  /** The entries whose names other keys have taken, by `locatorName`. Their keys may exist under new names. */
+  readonly #displaced = new Map<string, KeyEntry[]>();
   /** The number of renames that the entries have followed. */
   #followed = 0;
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
@@ -177,7 +175,7 @@ export class Ledger {
   /** Like `keys`, and with the entries whose names other keys have taken. */
   *allKeys(): Iterable<KeyEntry> {
     yield* this.keys();
-    yield* this.#displaced;
+    for (const entries of this.#displaced.values()) yield* entries;
   }
 
   /** Records renames that devices have just proven, and lets the facts follow their keys. */
@@ -197,7 +195,6 @@ export class Ledger {
     await this.project.recordRenames(renames);
     for (const rename of renames) this.renames.add(rename);
     this.followRenames();
-    this.publishRenames();
   }
 
   /** Gives the entries the names that their keys had at this time. Runs know a key by the name that it had then. */
@@ -207,22 +204,37 @@ export class Ledger {
     for (const renames of groupBy(due, ({ at }) => at).values()) this.#renameAtOnce(renames);
   }
 
-  /** Call this after all facts are added. */
+  /** Call this after all facts are added, and after a search for renamed keys. */
   publishRenames(): void {
-    for (const { locator, destroyed } of this.renames.all.length === 0 ? [] : this.keys())
-      if (destroyed === undefined) this.renames.notePresent(locator);
-    publishRenames(this.renames, this.#deviceNames.keys());
+    const { renames } = this;
+    // The entries also have keys that are gone, so only the newest list of each device counts.
+    for (const { locator, destroyed, seenAt } of renames.serials.size === 0 ? [] : this.keys()) {
+      const listedAt = this.devices.get(locator.serial)?.listed?.at ?? seenAt;
+      if (destroyed === undefined && seenAt >= listedAt && listedAt >= renames.newestAt) renames.notePresent(locator);
+    }
+    publishRenames(renames, this.#deviceNames.keys());
+  }
+
+  /** A device whose keys have all come back under another serial number is no old device of its own any more. */
+  forgetRestoredDevices(): void {
+    const former = new Set<string>();
+    for (const [serial, earlier] of this.#restorations)
+      if (this.devices.get(serial)?.isLeaving === true) for (const each of earlier) former.add(each);
+    for (const { locator } of former.size === 0 ? [] : this.keys())
+      if (this.isCounted(locator)) former.delete(locator.serial);
+    for (const serial of former) {
+      this.devices.delete(serial);
+      this.checks.delete(serial);
+    }
   }
 
   /** Two keys can have swapped their names, so all entries leave their places before the first one takes another. */
   #renameAtOnce(renames: readonly Rename[]): void {
-    const displaced = groupBy(this.#displaced, ({ locator }) => locatorName(locator));
     const moves = renames.flatMap((rename) => {
-      const entries = [...this.namesakesOf(rename.from), ...(displaced.get(locatorName(rename.from)) ?? [])];
-      const entry = entries.find((each) => isAbout(rename, each));
+      const entry = this.everNamed(rename.from).find((each) => isAbout(rename, each));
       return entry === undefined ? [] : { entry, to: rename.to };
     });
-    for (const { entry } of moves) if (!this.#displaced.delete(entry)) this.#remove(entry);
+    for (const { entry } of moves) this.#remove(entry);
     for (const { entry, to } of moves) {
       for (const other of this.namesakesOf(to)) this.#displace(other);
       entry.rename(to);
@@ -243,10 +255,12 @@ export class Ledger {
 
   #displace(entry: KeyEntry): void {
     this.#remove(entry);
-    if (entry.hasWork) this.#displaced.add(entry);
+    if (entry.hasWork) addTo(this.#displaced, locatorName(entry.locator), entry);
   }
 
   #remove(entry: KeyEntry): void {
+    const displaced = this.#displaced.get(locatorName(entry.locator));
+    if (displaced?.includes(entry)) displaced.splice(displaced.indexOf(entry), 1);
     const all = this.namesakesOf(entry.locator);
     const [first, ...others] = all.filter((each) => each !== entry);
     for (const each of all) this.#namesakes.delete(each);
@@ -255,21 +269,20 @@ export class Ledger {
     if (first !== undefined && others.length > 0) this.#namesakes.set(first, others);
   }
 
-  /** Replaces the doubts about the keys of a device. They are never stored, because each command asks the key again. */
-  noteDoubts(serial: string, doubts: readonly (readonly [Locator, KeyEntry])[]): void {
-    for (const name of this.#doubts.keys()) if (name.startsWith(`${serial}/`)) this.#doubts.delete(name);
-    for (const [key, entry] of doubts.toReversed()) this.#doubts.set(locatorName(key), entry);
-  }
-
   /** Returns the entry of the key that this one may be under a new name. Only its demands hold. */
   doubtAbout(key: Locator): KeyEntry | undefined {
-    return this.#doubts.size === 0 ? undefined : this.#doubts.get(locatorName(key));
+    const recorded = this.renames.hintedName(key);
+    return recorded && this.everNamed(recorded)[0];
+  }
+
+  /** Like `namesakesOf`, and first the entries of the keys that have lost this name to another key. */
+  everNamed(name: Locator): readonly KeyEntry[] {
+    return [...(this.#displaced.get(locatorName(name)) ?? []), ...this.namesakesOf(name)];
   }
 
   /** Returns the name of a key, its former names, and those of a key that it may be. A demand follows each of them. */
   namesOf(key: Locator): readonly Locator[] {
-    const doubt = this.doubtAbout(key)?.locator;
-    return [key, ...this.renames.formerNames(key), ...(doubt ? [doubt, ...this.renames.formerNames(doubt)] : [])];
+    return [key, ...this.renames.possibleNames(key)];
   }
 
   /** Returns the serial numbers that the name of this device has stood for, unless such a device is open too. */
@@ -532,8 +545,14 @@ export class Ledger {
     return this.#oldest.get(`${locator.serial}/${labelHex(versionOf)}`);
   }
 
-  /** Returns the private key that belongs to a public key. Ask only after all facts are added. */
-  privateKeyOf(publicKey: Locator): KeyEntry | undefined {
+  /**
+   * Returns the private key that belongs to a public key. A plan pairs them by their material, and gives the name of
+   * the private key if that differs. Ask only after all facts are added.
+   */
+  privateKeyOf(publicKey: Locator, name?: Pick<Locator, 'id' | 'label'>): KeyEntry | undefined {
+    const [paired] = this.namesakesOf({ ...publicKey, ...name, class: 'private' });
+    if (paired !== undefined || name !== undefined) return paired;
+    // The plans of earlier releases give no name, and neither does a plan that no longer finds the private key.
     const nameOf = (key: Locator): string => `${key.serial}/${pairOf(key)}`;
     this.#pairs ??= new Map(
       [...this.keys()].filter(({ locator }) => locator.class === 'private').map((key) => [nameOf(key.locator), key]),

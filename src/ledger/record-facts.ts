@@ -2,6 +2,7 @@
 
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
+import { type Locator, locatorName } from '../keys/key-record.ts';
 import { lacksStatement } from '../plan-model/causes.ts';
 import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
@@ -49,6 +50,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
   const sightings = new Sightings(ledger);
   const objects = new Map<string, ObjectEntry>();
   let open = 0;
+  const hints: { readonly key: Locator; readonly recorded: Locator }[] = [];
   for await (const line of lines()) {
     const { result } = line;
     if (result !== undefined && !isCleared(result)) open += 1;
@@ -76,7 +78,10 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
     if (isComplete) entry.isCertified = line.isCertified;
     if (line.isTrustAnchor) entry.isTrustAnchor = true;
     if (result !== undefined) addResult(ledger, { entry, view }, result, fact);
+    const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, at);
+    if (recorded && locatorName(recorded) !== locatorName(view.locator)) hints.push({ key: view.locator, recorded });
   }
+  if (kind === 'check') ledger.renames.setHints(device.serial, hints);
   if (isComplete)
     for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
   for (const [name, entry] of objects) ledger.objects.set(name, entry);

@@ -103,6 +103,8 @@ export interface CheckResult {
   readonly needsNewStatement?: true | undefined;
   /** The run of step 2 whose statement was removed from the migration. Writing it there again does not revive it. */
   readonly removedStatement?: string | null | undefined;
+  /** The name of a recorded key that this one may be, although it cannot prove that. */
+  readonly mayBe?: Locator | undefined;
   readonly decision?: Decision;
   /** True if a decision names the object, but is about the object as it was before a change. */
   readonly isChanged?: true;

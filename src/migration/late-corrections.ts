@@ -2,7 +2,7 @@
 
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
-import { type KeyRecord, labelText, locatorName, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, labelText, locatorName, shownName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isPreparedKey } from '../ledger/prepared-keys.ts';
@@ -52,7 +52,7 @@ export function lateCorrections(
     if (isPreparedKey(ledger.find(record), arrival.locator.id)) continue;
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
-    if (listing !== undefined && label !== null && !fitsLabel(label, listing.newName?.label ?? record.label))
+    if (listing !== undefined && label !== null && isMisnamed(label, listing, { record, arrival, ledger }))
       addTo(namesByDifference, OTHER_LABEL, {
         name: label,
         arrival,
@@ -85,7 +85,7 @@ function misnamedEscrowCopy(record: KeyRecord, { ledger, listed }: Omit<Arrivals
   const arrival = ledger.find(record)?.arrivals.findLast(({ state, by }) => state === 'holds' && by.isEscrow);
   if (arrival === undefined) return null;
   const label = givenLabel(arrival, record);
-  return label === null || fitsLabel(label, listing.newName?.label ?? record.label) ? null : { name: label, arrival };
+  return label === null || !isMisnamed(label, listing, { record, arrival, ledger }) ? null : { name: label, arrival };
 }
 
 /** A rollback deletes copies, but never a successor. */
@@ -125,6 +125,18 @@ function givenLabel({ by, kind, locator }: Arrival, source: KeyRecord): string |
   if (kind !== 'service-copy') return labelText(locator.label) ?? null;
   if (by.aliasLabels === undefined) return null;
   return by.aliasLabels.get(locatorName(source.locator)) ?? source.label;
+}
+
+/** A key that somebody has renamed since its arrival, on either device, is no mistake of the list. */
+function isMisnamed(
+  label: string,
+  { newName }: Listing,
+  { record, arrival, ledger }: { readonly record: KeyRecord; readonly arrival: Arrival; readonly ledger: Ledger },
+): boolean {
+  const formerLabels = (key: Locator): string[] =>
+    ledger.renames.formerNames(key).flatMap((name) => labelText(name.label) ?? []);
+  const listed = newName?.label === undefined ? [record.label, ...formerLabels(record.locator)] : [newName.label];
+  return ![label, ...formerLabels(arrival.locator)].some((given) => listed.some((each) => fitsLabel(given, each)));
 }
 
 /** Devices replace the characters that they do not allow in a name, so only letters and digits count. */

@@ -61,6 +61,7 @@ export function itemLine(item: PlanItem): string {
         ? {
             kind: 'key',
             record: compactRecord(item.source.record),
+            otherHalf: item.source.otherHalf,
             mechanism: item.source.mechanism,
             newName: item.source.newName,
             wave: item.source.wave,

@@ -6,7 +6,7 @@ import type { BoundDevice, Trust } from '../device/adapter.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
-import { type KeyRecord, type RecordedKey, shownName } from '../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type RecordedKey, shownName } from '../keys/key-record.ts';
 import type { KmsUsage } from '../keys/kms-usage.ts';
 import type { Trial } from '../keys/trial.ts';
 import type { CanaryKind } from '../playbook/canary-kinds.ts';
@@ -19,8 +19,8 @@ import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey` and `recordedKey`. An earlier release
- * would ignore these fields.
+ * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey` and `otherHalf`. An
+ * earlier release would ignore these fields.
  */
 export const PLAN_FORMAT = 4;
 
@@ -73,6 +73,8 @@ export interface PlanItem {
     | (Listing & {
         readonly kind: 'key';
         readonly record: KeyRecord;
+        /** See `KeyRef`. A public key has it in a retirement, and a private key if the plan generates successors. */
+        readonly otherHalf?: KeyRef['otherHalf'];
         /** The choice for `mechanism: auto`. Absent if the playbook has none, or if the key does not move. */
         readonly mechanism?: string;
         /** The cell under `kms-usage`. Absent if the plan creates no keys in AWS KMS. */

@@ -283,7 +283,12 @@ function withPartialWork(each: readonly PlanStepLine[], ways: readonly (readonly
 
 /** Returns the oldest format that can hold the plan, so that earlier releases can still run most plans. */
 function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithoutDigest['format'] {
-  if (items.some(({ source }) => source.kind === 'key' && (source.preparedKey ?? source.recordedKey) !== undefined))
+  if (
+    items.some(
+      ({ source }) =>
+        source.kind === 'key' && (source.preparedKey ?? source.recordedKey ?? source.otherHalf) !== undefined,
+    )
+  )
     return PLAN_FORMAT;
   if (items.some(({ source }) => source.kind === 'key' && source.listedUsage !== undefined)) return 3;
   return hasChoices || items.some(hasNewName) ? 2 : 1;

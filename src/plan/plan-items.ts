@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { followRenamedKeys } from '../gate/renamed-keys.ts';
 import { onlyCopy } from '../keys/compact-record.ts';
@@ -17,10 +18,12 @@ import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
 import type { Pin } from './saved/pin.ts';
+import { otherHalves } from './selection/halves.ts';
 import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
 import { reasonsToSkip, type Skip } from './selection/stage-files.ts';
+import { hasGatedStep } from './steps/gated-steps.ts';
 import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
 import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
@@ -201,11 +204,19 @@ async function keyCandidates(
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();
   const nameOf = namesOnTarget(context);
+  const otherHalfOf = halvesFor(context, present);
   const sourceOf = (record: KeyRecord): PlanItem['source'] => {
     const listing = listingOf(record);
-    const newName = nameOf(record, listing?.newName);
+    const otherHalf = otherHalfOf?.(record.locator);
+    const newName = nameOf(record, listing?.newName, otherHalf);
     // V8 gives an empty object room for four fields, so the mechanism can be added later without more memory.
-    return Object.assign({}, { kind: 'key', record } as const, listing, newName !== listing?.newName && { newName });
+    const source = Object.assign(
+      {},
+      { kind: 'key', record } as const,
+      listing,
+      newName !== listing?.newName && { newName },
+    );
+    return otherHalf === undefined ? source : Object.assign(source, { otherHalf });
   };
   // Only the backup of a YubiHSM can wrap an object that is no key, and it names its mechanism.
   const skipsCertificates = choosesMechanisms(playbook);
@@ -259,6 +270,16 @@ async function keyCandidates(
     candidates: withoutIdsOfCopies(withDistinctNames(named, context), context, present),
     warnings,
   };
+}
+
+/** A successor takes the label of the old public key, and a retirement judges a public key by its private key. */
+function halvesFor(
+  { playbook, devices }: PreviewContext,
+  keys: readonly KeyRecord[],
+): ReturnType<typeof otherHalves> | null {
+  const holder = devices.get(playbook.each.find(({ action }) => action === 'generate-successor-pair')?.target ?? '');
+  if (holder !== undefined) return isKind(holder.settings, 'pkcs11') ? otherHalves('private', keys) : null;
+  return hasGatedStep(playbook) ? otherHalves('public', keys) : null;
 }
 
 async function fileCandidates(

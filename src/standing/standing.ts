@@ -8,6 +8,7 @@ import { canRetireKeys } from '../device/migration-abilities.ts';
 import { quotedPath } from '../encoding/shell-word.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
+import { locatorName } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { FollowedMigration } from './followed-migration.ts';
@@ -41,7 +42,9 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), { ledger, migration }, limit);
   const toRetire = settledKeys(ledger, places, migration);
   const settled = toRetire.filter((key) => !isUnseen(key, ledger));
-  const unseen = toRetire.filter((key) => isUnseen(key, ledger));
+  // The check has reported a key that may only have another name.
+  const { doubted } = ledger.renames;
+  const unseen = toRetire.filter((key) => isUnseen(key, ledger) && !doubted.has(locatorName(key.locator)));
   const next = nextOfMigration({ known, migration, waves, settled, unseen }, options);
   const { choices } = migration;
   const lacksStatement = (key: KeyEntry): boolean =>

@@ -365,7 +365,9 @@ class Check {
       Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
     const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
     const contents = (salt: string) => [contentOfKey(key, salt)];
-    const decided = await this.#decided(this.#withBlock(result, record), {
+    const mayBe = ledger.renames.hintedName(record.locator);
+    const found = mayBe === undefined ? result : { ...result, copy: undefined, mayBe: { ...mayBe, fingerprint: null } };
+    const decided = await this.#decided(this.#withBlock(found, record), {
       object: namedKey(record),
       earlier,
       isEarlierAboutOther,

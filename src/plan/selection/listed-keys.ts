@@ -1,7 +1,7 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
 import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelText, locatorName, pairOf } from '../../keys/key-record.ts';
+import { type KeyRecord, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
 import { underFormerNames } from '../../keys/renames.ts';
 import { hasFixedUses } from '../../keys/working-key.ts';
 import type { TrustStatement } from '../../ledger/current-migration.ts';
@@ -21,6 +21,7 @@ import {
 } from '../../plan-model/key-list.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { nearest } from '../../schema/nearest.ts';
+import { halvesAmong } from './halves.ts';
 import { isInWave } from './read-key-list.ts';
 import { LISTED_CLASSES } from './vendor-spellings.ts';
 
@@ -228,8 +229,8 @@ function matchesOf<Key extends NamedObject>(row: KeyRow, index: ReadonlyMap<stri
 }
 
 function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
-  const pairs = new Set(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))).map(pairOf));
-  const halves = keys.filter((key) => key.class === 'public' && pairs.has(pairOf(key)));
+  const ownersOf = halvesAmong(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))));
+  const halves = keys.filter((key) => key.class === 'public' && ownersOf(key).length > 0);
   if (halves.length === 0) return found;
   return new Map([...halves.map((key) => [locatorName(key), {}] as const), ...found]);
 }

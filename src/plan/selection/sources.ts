@@ -39,14 +39,14 @@ export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
 export function keyScope(
   record: KeyRecord,
   role: string,
-  planned: PlannedKey & Listing & Pick<KeyRef, 'preparedKey' | 'recordedKey'> = {},
+  planned: PlannedKey & Listing & Pick<KeyRef, 'preparedKey' | 'recordedKey' | 'otherHalf'> = {},
   isTried = false,
 ): KeyScope {
-  const { newName, mechanism, listedUsage, preparedKey, recordedKey } = planned;
+  const { newName, mechanism, listedUsage, preparedKey, recordedKey, otherHalf } = planned;
   const choice = mechanism && { plannedMechanism: mechanism };
   const ref = Object.assign(keyRefOf(record, role), newName && { newName }, choice, isTried && { isTried });
   if (listedUsage !== undefined) Object.assign(ref, { listedUsage });
-  Object.assign(ref, preparedKey && { preparedKey }, recordedKey && { recordedKey });
+  Object.assign(ref, preparedKey && { preparedKey }, recordedKey && { recordedKey }, otherHalf && { otherHalf });
   const cell = preparedKey === undefined ? undefined : preparedNameIn(planned);
   if (cell?.isAlias) Object.assign(ref, { listedAlias: cell.name });
   const listedHash = listedHashIn(planned);

@@ -8,7 +8,7 @@ import { quoted } from '../../encoding/shell-word.ts';
 import { whyLost } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { hasName } from '../../keys/key-name.ts';
-import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
+import { inWords, isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { refOn } from '../../proof/material.ts';
@@ -65,10 +65,24 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
   if (namedSuccessor !== undefined && !hasName({ id, label }, namedSuccessor))
     return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
   if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
-  const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated`;
+  const isOfEarlierKey = gate?.ledger
+    .everNamed(old.locator)
+    .some(
+      (entry) => entry.isOther(old) && entry.successor?.locator.id === id && entry.successor.locator.label === label,
+    );
+  const which = isOfEarlierKey
+    ? 'the successor of an earlier key with its name'
+    : 'a key that no run in this state directory has generated';
+  const taken = `the name of its successor is taken on ${name}, by ${which}`;
   const rename =
     finding.wayToAnother ??
     'rename that key, or give the successor another name with the columns new-label and new-id in a list of keys';
+  const owner = gate && renamedOwnerOf({ id, label }, question, gate.ledger);
+  if (owner !== undefined)
+    return {
+      kind: 'block',
+      reason: `the name of its successor is taken on ${name}, by the successor of the ${inWords(owner)}; ${rename}`,
+    };
   if (question.isMigration && playbook.over?.kind === 'keys') {
     const copy = await gate?.findCopy(playbook.over.from, old);
     if (copy) return { kind: 'skip', reason: `needs no successor, because ${copy.reason}` };
@@ -92,6 +106,20 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
       ? `${name} already has a key with this label and id, and this run adopts it as the successor`
       : `this run adopts the key that its row names on ${name}, so make sure that nobody else has or uses the material of that key`;
   return { kind: 'adopted', reason };
+}
+
+/** After a rotation by label, the key with the name of the successor belongs to the renamed old key. */
+function renamedOwnerOf(
+  { id, label }: Pick<Locator, 'id' | 'label'>,
+  { old, holder }: NamesakeQuestion,
+  ledger: Ledger,
+): Locator | undefined {
+  const isNamesake = (key: Locator | undefined): boolean =>
+    key?.serial === holder.description.serial && key.class === old.class && key.id === id && key.label === label;
+  const renamed = ledger.renames.all.filter(({ from }) => locatorName(from) === locatorName(old.locator));
+  return renamed
+    .map(({ to, at }) => ledger.renames.presentName(to, at))
+    .find((locator) => isNamesake(ledger.find({ locator })?.successor?.locator));
 }
 
 /**

@@ -8,7 +8,15 @@ import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitute.ts';
 import { formsOfKey, formsOfName, labelWithoutVersion } from '../../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelHex, labelText, type NewName, renamed } from '../../keys/key-record.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  labelHex,
+  labelText,
+  type NewName,
+  renamed,
+} from '../../keys/key-record.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
 import { readIfThere, refOn } from '../../proof/material.ts';
@@ -36,7 +44,7 @@ const isHex = (id: string): boolean => /^[0-9a-f]*$/.test(id);
 const wholeKey = (key: Locator, { settings }: BoundDevice): Locator =>
   isKind(settings, 'vault') ? { ...key, label: labelWithoutVersion(key) } : key;
 
-type Naming = (record: KeyRecord, listed: NewName | undefined) => NewName | undefined;
+type Naming = (record: KeyRecord, listed: NewName | undefined, otherHalf?: KeyRef['otherHalf']) => NewName | undefined;
 
 /**
  * Returns the function that gives each key its name on the target, for playbooks that generate successors or look for
@@ -47,14 +55,14 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
   const target = devices.get(step?.target ?? '');
   if (gate === undefined || target === undefined) return (_, listed) => listed;
   const isGenerating = step?.spec.establishes === 'successor';
-  return (record, listed) => {
-    const owner = (record.class === 'public' && gate.ledger.privateKeyOf(record.locator)) || record;
+  return (record, listed, otherHalf) => {
+    const owner = (record.class === 'public' && gate.ledger.privateKeyOf(record.locator, otherHalf)) || record;
     const arrival = arrivalOn(target, gate.ledger.find(owner));
     if (arrival === undefined) return isGenerating ? withHexId(record, listed) : listed;
     // Outside a migration, a list can ask for a further successor.
     if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined)))
       return listed;
-    // Both keys of a new pair have one name. The public key of a copy keeps those parts that were not renamed.
+    // A new pair goes by the name of its private key. The public key of a copy keeps the parts that were not renamed.
     if (arrival.kind === 'successor') {
       // A list gives ids in hex. A service chooses ids of its own, which are no part of a new name.
       const { id } = arrival.locator;

@@ -34,6 +34,7 @@ import type { Restoration } from '../step/restore-attributes.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
 import { whyFinal } from '../step/undo.ts';
 import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
+import { renamedSource, withKeyNamed, withSourceNamed } from './renamed-source.ts';
 
 export interface JudgedRun extends GatedRun, ItemRun, HistoryRun, MarkingRun {
   readonly laterCopies: LaterCopies;
@@ -118,10 +119,14 @@ export interface JudgeOptions {
  * Decides what happens to the objects of one key. Returns null if the run created none for this key, or has already
  * deleted them.
  */
-export async function judgeItem(run: JudgedRun, stored: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
+export async function judgeItem(run: JudgedRun, planned: StoredItem, options: JudgeOptions): Promise<Judgement | null> {
+  const { calls: journalled, unclear } = await recordedCalls(run, planned.item, options);
+  const { stored, calls } = await underPresentName(
+    run,
+    planned,
+    journalled.map((call) => withLaterChanges(call, options.ownKeys)),
+  );
   const { item } = stored;
-  const { calls: journalled, unclear } = await recordedCalls(run, item, options);
-  const calls = journalled.map((call) => withLaterChanges(call, options.ownKeys));
   const restored = restoredSource(item, options);
   const created = calls.filter(
     (call) => isUndoable(call.step.spec) && isKept(call.step, run.playbook) && !wasInPlace(run, call, stored),
@@ -197,6 +202,25 @@ const whyPreparedKeyStays = ({ source }: PlanItem): string | null =>
     ? `keyferry never deletes or empties the prepared key ${source.preparedKey}`
     : null;
 
+/** If the search fails for this key, the judgement meets the failure again, and reports it. */
+async function underPresentName(
+  run: JudgedRun,
+  stored: StoredItem,
+  calls: readonly RecordedCall[],
+): Promise<Pick<Copies, 'stored' | 'calls'>> {
+  const { source } = stored.item;
+  const present = await renamedSource(run, stored).catch((error: unknown) => {
+    if (!(error instanceof KeyferryError)) throw error;
+    if (error.scope === 'run') throw suspensionOf(error);
+    return null;
+  });
+  if (present === null || source.kind !== 'key') return { stored, calls };
+  return {
+    stored: withSourceNamed(stored, present),
+    calls: calls.map((call) => ({ ...call, outputs: withKeyNamed(call.outputs, source.record.locator, present) })),
+  };
+}
+
 /** Gives the key that a call has created the name that it has at the end of the run. */
 function withLaterChanges(call: RecordedCall, ownKeys: JudgeOptions['ownKeys']): RecordedCall {
   if (ownKeys.size === 0 || call.step.spec.effect !== 'create') return call;
@@ -268,8 +292,10 @@ async function findKeysAgain(
 
 function reasonToStay(run: JudgedRun, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
   const { laterCopies } = run;
-  const name = source.kind === 'key' && workOf(run.plan).isInPlace ? locatorName(source.record.locator) : '';
-  if (laterCopies.has(name)) return `run ${laterCopies.get(name)} retired this key further; roll back that run first`;
+  const names =
+    source.kind === 'key' && workOf(run.plan).isInPlace ? run.gate.ledger.namesOf(source.record.locator) : [];
+  const [further] = names.flatMap((name) => laterCopies.get(locatorName(name)) ?? []);
+  if (further !== undefined) return `run ${further} retired this key further; roll back that run first`;
   const [later] = keysIn(creations).flatMap(({ locator }) => laterCopies.get(locatorName(locator)) ?? []);
   return later === undefined ? null : `run ${later} has moved this key to the same place later`;
 }

@@ -27,7 +27,7 @@ export async function presentNameOf(run: GatedRun, holder: BoundDevice, planned:
 
 async function searchOn(old: BoundDevice, { gate: { ledger }, devices }: GatedRun): Promise<Doubts> {
   const keys: KeyRecord[] = [];
-  for await (const batch of old.device.inventory({ kcv: true })) keys.push(...batch.map((key) => compactRecord(key)));
+  for await (const batch of old.device.inventory({ kcv: false })) keys.push(...batch.map((key) => compactRecord(key)));
   const others = [...devices.values()].filter(({ description }) => description.serial !== old.description.serial);
   await followRenamedKeys({ ledger, old, keys, hasPublicKeys: true, others, chosen: [] });
   const hinted = keys.flatMap(({ locator }) => {

@@ -81,6 +81,8 @@ export interface NewPair {
   readonly kind: PairKind;
   /** Label bytes in hex. */
   readonly label: string;
+  /** Absent if the public key has the label of the private key. */
+  readonly publicLabel?: string | undefined;
   readonly attributes: Readonly<Record<'public' | 'private', KeyAttributes>>;
   /** The restrictions of the private key that the new private key replaces. */
   readonly restrictions?: readonly Attribute[];
@@ -137,10 +139,17 @@ export function pairAttributesFor(usage: KeyAttributes, requested: KeyAttributes
   };
 }
 
-export function pairTemplates(token: Token, { kind, label, attributes, restrictions = [] }: NewPair, id: string) {
+export function pairTemplates(token: Token, pair: NewPair, id: string) {
+  const { kind, label, publicLabel = label, attributes, restrictions = [] } = pair;
   const common = { type: kind.type, algorithm: kind.algorithm, id, label, isGenerated: true };
   return {
-    public: templateOf(token, { ...common, class: 'public', attributes: attributes.public, more: kind.domain }),
+    public: templateOf(token, {
+      ...common,
+      class: 'public',
+      label: publicLabel,
+      attributes: attributes.public,
+      more: kind.domain,
+    }),
     private: templateOf(token, { ...common, class: 'private', attributes: attributes.private, restrictions }),
   };
 }

@@ -17,11 +17,13 @@ import { cachedFingerprint, findByName, findInIndex, lookRepeatedly, withFingerp
 import { nameOf, type ObjectName } from './object-index.ts';
 import { hasUnnamed, isUnfinished } from './unfinished.ts';
 
-/** The object that a call creates, or the two halves of a pair with the same id and label. */
+/** The object that a call creates, or the two halves of a pair with the same id. */
 export interface Target {
   readonly classes: OneOrTwo<KeyClass>;
   readonly type: KeyType;
   readonly label: string;
+  /** For a pair whose public key has another label than its private key. */
+  readonly publicLabel?: string | undefined;
   /** undefined if keyferry chooses the id. The id is the marker then. */
   readonly id: string | undefined;
   /** The end of an id that keyferry chooses, in hex. */
@@ -37,11 +39,14 @@ export interface Created {
   readonly handles: OneOrTwo<Handle>;
 }
 
-export const nameFor = ({ classes: [first], type, label, id }: Identified<Target>, keyClass = first): ObjectName => ({
+export const nameFor = (
+  { classes: [first], type, label, publicLabel = label, id }: Identified<Target>,
+  keyClass = first,
+): ObjectName => ({
   class: keyClass,
   type,
   id,
-  label,
+  label: keyClass === 'public' ? publicLabel : label,
 });
 
 const newId = ({ idEnd = '' }: Target): string => randomBytes(16).toString('hex') + idEnd;

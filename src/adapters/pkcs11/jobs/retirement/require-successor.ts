@@ -21,6 +21,7 @@ import { duplicatesOn } from '../../objects/duplicates.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { findByName } from '../../objects/locate.ts';
 import { nameOf, type ObjectName } from '../../objects/object-index.ts';
+import { likelySpki, publicHalfOf } from '../../objects/public-half.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 
 const input = object({
@@ -71,11 +72,21 @@ async function successorAmong(
   return null;
 }
 
+/** The public key of a successor can have a label of its own, so the name may be only that of the private key. */
+async function halfOfNamesake(token: Token, { like, salt }: OldKey): Promise<KeyFacts | null> {
+  if (like.locator.class !== 'public' || !isNamed(like)) return null;
+  const owner = { ...like, locator: { ...like.locator, class: 'private' } } as const;
+  const key = await successorAmong(token, namesakesInIndex(token, owner), { like: owner, salt });
+  const spki = key && (await likelySpki(token, key));
+  const half = key && spki && (await publicHalfOf(token, key, spki));
+  return half && USAGE_ATTRIBUTES.some((name) => half.attributes[name] === true) ? half : null;
+}
+
 /** Takes the candidates from the index, because a search takes as long as the device has keys. */
 async function knownSuccessor(token: Token, old: OldKey): Promise<KeyFacts | null> {
   const named = await successorAmong(token, isNamed(old.like) ? namesakesInIndex(token, old.like) : [], old);
   const copy = named === null ? await duplicatesOn(token, old.salt).copyOf(old.like.locator) : null;
-  if (copy === null) return named;
+  if (copy === null) return named ?? (await halfOfNamesake(token, old));
   return await successorAmong(token, token.index.handles(nameOf(copy)), old, copy);
 }
 

@@ -1,8 +1,8 @@
 /**
  * generate-successor-pair generates a new key pair that takes the place of the private key in `like`, which is
- * non-exportable. Both halves get its label and id, and the new private key can do what the old one could. The
- * pair keeps its family (RSA, EC or Ed25519), so that applications can use the new key as they used the old one. As in
- * generate-successor, a key has one successor at most.
+ * non-exportable. Both halves get its id, and each half keeps its label. The new private key can do what the old one
+ * could. The pair keeps its family (RSA, EC or Ed25519), so that applications can use the new key as they used the old
+ * one. As in generate-successor, a key has one successor at most.
  */
 
 import type { Finding } from '../../../../device/adapter.ts';
@@ -41,7 +41,7 @@ import { bytesOf } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import { certificatesWithId } from '../../objects/certificates.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
-import { requireNumbers, spkiAt } from '../../objects/public-half.ts';
+import { likelySpki, publicHalfOf, requireNumbers, spkiAt } from '../../objects/public-half.ts';
 import { differences } from '../../objects/template.ts';
 import { ecdhFindings } from '../../operations/key-agreement.ts';
 import { canSign, signRandomData } from '../../operations/signature.ts';
@@ -66,7 +66,14 @@ function successorOf(token: Token, args: Args): NewPair | string {
   const known = CURVES.find((name) => name === curve);
   const kind = type === 'rsa' ? rsaKind(bits) : curve === 'Ed25519' ? ED25519_KIND : known && ecKind(known);
   if (kind === undefined) return `is on ${curve}, on which keyferry generates no keys on PKCS#11 devices`;
-  return { kind, label, attributes: pairAttributesFor(usageOf(attributes), keyAttributes(args.attributes)) };
+  // A new label is for both halves.
+  const publicLabel = args.like.newName?.label === undefined ? args.like.otherHalf?.label : undefined;
+  return {
+    kind,
+    label,
+    publicLabel,
+    attributes: pairAttributesFor(usageOf(attributes), keyAttributes(args.attributes)),
+  };
 }
 
 async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]> {
@@ -141,7 +148,10 @@ async function findingFor(token: Token, args: Args): Promise<Finding> {
     if (!isNamesake)
       return nameTaken(`id ${id} on ${token.name} belongs to another key: the ${inWords(name)}; ${RENAME}`);
     const facts = await token.facts(existing, 'private');
-    const outputs = { private_key: token.ref(name), public_key: token.ref({ ...name, class: 'public' }) };
+    const spki = await likelySpki(token, facts);
+    const half = spki && (await publicHalfOf(token, facts, spki));
+    const publicName = { ...name, class: 'public', id: half?.id ?? id, label: half?.label ?? label } as const;
+    const outputs = { private_key: token.ref(name), public_key: token.ref(publicName) };
     return namesakeFinding(token.name, facts, { ...successor.kind, attributes: successor.attributes.private }, outputs);
   }
   // Applications find the public key and the certificate of a private key by its id. They must not find those of the
@@ -176,8 +186,15 @@ export const generateSuccessorPair = pkcs11Creation({
     return await token.guard('reading', 'look for its successor', () => findingsFor(token, args));
   },
   target(token, args) {
-    const { kind, label } = requireSuccessor(token, args);
-    return { classes: ['private', 'public'], type: kind.type, id: args.like.locator.id, label, isOnlyOne: true };
+    const { kind, label, publicLabel } = requireSuccessor(token, args);
+    return {
+      classes: ['private', 'public'],
+      type: kind.type,
+      id: args.like.locator.id,
+      label,
+      publicLabel,
+      isOnlyOne: true,
+    };
   },
   async create(token, { args, mark }, { id }) {
     // The plan may be old, or another program may have used the id since.
@@ -199,7 +216,7 @@ export const generateSuccessorPair = pkcs11Creation({
     return done(
       {
         private_key: token.ref(name),
-        public_key: token.ref({ ...name, class: 'public' }),
+        public_key: token.ref({ ...name, class: 'public', label: successor.publicLabel ?? name.label }),
         spki_sha256: spkiSha256(await spkiAt(token, publicKey, 'public')),
       },
       [
