@@ -18,6 +18,7 @@ export type Abilities = TestsLimits &
   HoldsKeks &
   ReadsSamples &
   ShowsPaddings &
+  HasAliases &
   CarriesKeys &
   TriesRoutes &
   StaysOpen &
@@ -169,6 +170,16 @@ export interface ShownPaddings {
   /** True if the key has opened a sample in each padding. False if the device only reports them as switched on. */
   readonly isTried: boolean;
 }
+
+/** Applications name a key by an alias, which people can point to another key. */
+export interface HasAliases {
+  /** Maps each alias to the id of its key. The map is empty if the login may not list them. */
+  listAliases(): Promise<ReadonlyMap<string, string>>;
+  /** Returns null if there is no such alias. Looks again for a while if the answer is not `expectedId`. */
+  keyOfAlias(alias: string, expectedId: string): Promise<string | null>;
+}
+
+export const hasAliases = (device: Partial<HasAliases>): device is HasAliases => device.listAliases !== undefined;
 
 /** The device is a folder with wrapped keys. It knows only by receipts which keys the other site has. */
 export interface CarriesKeys {

@@ -4,6 +4,8 @@
 export interface Conventions {
   /** True if each key belongs to users, and an application can use only the keys that are shared with its user. */
   readonly hasUsers?: true;
+  /** True if several keys can have one label, by which applications search. Every PKCS#11 token allows that. */
+  readonly allowsEqualLabels?: true;
   /** True if a key has one usage, and an HMAC key has one hash, which nobody can change. */
   readonly hasFixedPurpose?: true;
   /** True if the device never gives imported material back, although it can lose that material or let it expire. */

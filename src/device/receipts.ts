@@ -29,6 +29,10 @@ export interface ExaminedCopy {
   readonly hasForeignNamesake: boolean;
   /** Receipts of release 0.6 lack this field and the following ones. */
   readonly conventions?: DeviceConventions | undefined;
+  /** Its label and id in hex. The id is absent if the device has chosen it. */
+  readonly name?: { readonly label: string; readonly id?: string | undefined } | undefined;
+  /** The id of a key from elsewhere that has its label, or null if there is none. */
+  readonly foreignId?: string | null | undefined;
   /** The uses of the objects that hold its public key, or null if the device has none. */
   readonly publicUses?: readonly Usage[] | null | undefined;
   /** The hash and the usage of a key that has only one. */

@@ -22,7 +22,7 @@ export const CAUSES = {
   'no-escrow': 'no migration names an escrow device for it',
   'no-import': 'neither the ledger nor an open key service shows an import of it',
   'no-backup': 'no mark, run or folder shows that it belongs to a backup',
-  'no-token-name': 'its copy or successor has no label or id on an open PKCS#11 device',
+  'no-token-name': 'no other key can have the name of its copy or successor',
   'not-stated': 'no statement that it is unused is in force',
   'no-objection': 'no check of another computer objects',
   reversible: 'it only loses a use, which a rollback switches on again',
@@ -37,6 +37,8 @@ export interface Met {
   readonly proof: Proof;
   /** Only for the uses: those that a playbook has taken from the copy or successor, and the name of the old key. */
   readonly taken?: { readonly key: string; readonly uses: readonly string[] };
+  /** Only for the key itself: the label of its copy or successor, if no list has chosen it. */
+  readonly renamed?: { readonly key: string; readonly label: string } | undefined;
   /** Sentences that a plan or a check shows. They block nothing. */
   readonly warnings?: readonly string[];
 }

@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { type BoundDevice, isKind, notYet, type OtherObject } from '../device/adapter.ts';
 import { ObjectsOfKeys } from '../device/certificate-owners.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
-import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
+import { compactLocator, sharedText } from '../keys/compact-record.ts';
 import type { FingerprintMethod } from '../keys/fingerprint.ts';
 import type { Versioned } from '../keys/key-name.ts';
 import type { Locator } from '../keys/key-record.ts';
@@ -88,21 +88,6 @@ export class DeviceIndex {
       return found;
     });
     return keys.get(fingerprint.value) ?? [];
-  }
-
-  /** True if several keys have the class, label and id of `key`. Only such names stay in memory. */
-  async isRepeated(key: Locator): Promise<boolean> {
-    const repeated = await this.once('repeated', async () => {
-      const [seen, found] = [new Set<string>(), new Set<string>()];
-      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
-        for (const { locator } of batch) {
-          const name = onlyCopy(fullName(locator));
-          if (seen.has(name)) found.add(name);
-          seen.add(name);
-        }
-      return found;
-    });
-    return repeated.has(fullName(key));
   }
 
   /** Returns the type of the key with the class, label and id of `key`. It needs far less memory than `namesakes`. */

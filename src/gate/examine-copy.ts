@@ -13,12 +13,13 @@ import { kmsUsageOf } from '../keys/kms-usage.ts';
 import { onCode, refOn, saltBytes } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
 import { valueIn } from './copy/description.ts';
+import { nameOn } from './copy/on-device.ts';
 import { StateOnDevice } from './copy/state-on-device.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { isRsaCipher } from './needs/unlisted-data.ts';
 import { publicObjectsOn } from './public-keys.ts';
 import { Samples } from './samples.ts';
-import { hasForeignNamesake } from './shared-names.ts';
+import { foreignIdWithLabel, hasForeignNamesake } from './shared-names.ts';
 import { PUBLIC_USES } from './weakness.ts';
 
 /** `packed` is the key in the folder. */
@@ -29,6 +30,7 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
   const conventions = conventionsOf(holder.settings);
   const { rsaPaddings: _, ...recorded } = conventions;
   const users = valueIn(await new StateOnDevice(holder, copy, record).users());
+  const names = { old: packed, name: copy.locator, hasArrived: false };
   return {
     adapter: holder.description.adapter,
     isSimulated: holder.description.trust === 'simulated',
@@ -39,10 +41,10 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
     users: (await users?.list()) ?? [],
     ...(await certificatesBeside(holder, copy)),
     paddings: await openedPaddings(context, holder, record),
-    hasForeignNamesake:
-      (await mayShareName(context, copy)) &&
-      (await hasForeignNamesake({ old: packed, name: copy.locator, hasArrived: false }, context)),
+    hasForeignNamesake: (await mayShareName(context, copy)) && (await hasForeignNamesake(names, context)),
     conventions: recorded,
+    name: nameOn(conventions, record.locator),
+    foreignId: (await foreignIdWithLabel(names, context)) ?? null,
     publicUses: conventions.isToken && record.class === 'private' ? await publicUsesOf(context, on, copy) : null,
     ...(conventions.hasFixedPurpose && { hash: record.hmacHash ?? 'unknown', usage: kmsUsageOf(record) ?? 'unknown' }),
   };

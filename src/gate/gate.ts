@@ -24,12 +24,15 @@ import type { Ledger } from '../ledger/ledger.ts';
 import { type Answer, open } from './answers.ts';
 import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
 import { GateContext, type GateOptions } from './context.ts';
-import { findSubstitute } from './find-substitute.ts';
+import { describedCopies } from './copy/describe.ts';
+import { valueIn } from './copy/description.ts';
+import { findSubstitute, type SubstituteSearch } from './find-substitute.ts';
+import { otherOwnerOf } from './name-owner.ts';
 import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
 import { whyNoNewSuccessor } from './new-successor.ts';
 import { OldKey } from './old-key.ts';
 import type { Question } from './questions.ts';
-import { hasForeignNamesake, type NameQuestion } from './shared-names.ts';
+import { foreignIdWithLabel, hasForeignNamesake, type NameQuestion } from './shared-names.ts';
 import type { FoundCopy, Substitute } from './substitute.ts';
 import { ABOUT_SUBSTITUTE, type Answers, type Verdict, verdictOf } from './verdict.ts';
 import { WhatStays } from './what-stays.ts';
@@ -70,16 +73,20 @@ export class Gate {
 
   /** Looks for the key on the other devices, without asking what depends on it. */
   findSubstituteFor(device: string, record: KeyRecord): Promise<Substitute> {
+    return findSubstitute(this.#searchFor(device, record));
+  }
+
+  #searchFor(device: string, record: KeyRecord): SubstituteSearch {
     const context = this.#context;
     const own = context.indexOf(device);
-    return findSubstitute({
+    return {
       old: new OldKey(own.bound, record, this.ledger.find(record), context.options.salt),
       others: new WhatStays(context, [device]).devices,
       renamed: renamedVersions(context, record, own),
       // The key has arrived, whatever uses its copy lacks.
       allowedLosses: USAGE_ATTRIBUTES,
       ignoresUsers: true,
-    });
+    };
   }
 
   /** Returns the secret and private keys of a device that have this label, or this id in hex. */
@@ -94,6 +101,28 @@ export class Gate {
 
   hasForeignNamesake(question: NameQuestion): Promise<boolean> {
     return hasForeignNamesake(question, this.#context);
+  }
+
+  foreignIdWithLabel(question: NameQuestion): Promise<string | undefined> {
+    return foreignIdWithLabel(question, this.#context);
+  }
+
+  /** True if the device with the role `to` has the material of the key only as the copy of another old key. */
+  async isOnlyUnderOtherName(device: string, record: KeyRecord, to: string): Promise<boolean> {
+    const context = this.#context;
+    const search = { ...this.#searchFor(device, record), others: [context.indexOf(to)] };
+    let isThere = false;
+    for await (const copy of describedCopies(context, search)) {
+      const name = valueIn(await copy.name());
+      if (name === undefined || (await otherOwnerOf(context, search.old, name)) === undefined) return false;
+      isThere = true;
+    }
+    return isThere;
+  }
+
+  /** True if a migration of the key's device accepts this loss. */
+  hasConsent({ locator }: KeyRecord, loss: string): boolean {
+    return this.ledger.consentsOf(locator.serial).some(({ allowedLosses }) => allowedLosses?.includes(loss));
   }
 }
 

@@ -1,7 +1,8 @@
 /** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
 import { quantity } from '../encoding/quantities.ts';
+import { compareNames } from '../encoding/wording.ts';
 import type { Decision } from '../ledger/entry.ts';
-import type { Grounds, TakenUses } from '../ledger/records.ts';
+import type { Grounds, RenamedKeys, TakenUses } from '../ledger/records.ts';
 import type { Met } from './answers.ts';
 import type { Answers } from './verdict.ts';
 import type { ProofKind } from './what-stays.ts';
@@ -28,6 +29,7 @@ export class GroundsCounter {
   readonly #files = new Map<string, boolean>();
   readonly #statements = new Set<string>();
   readonly #taken = new Map<string, TakenUses>();
+  #renamed: RenamedKeys = { keys: 0, names: [] };
 
   /** Adds the answers about a key that the gate has cleared. */
   add(answers: Answers): void {
@@ -36,6 +38,7 @@ export class GroundsCounter {
     for (const answer of Object.values(answers)) {
       if (answer.state !== 'met') continue;
       if (answer.taken !== undefined) this.#addTaken(answer.taken);
+      if (answer.renamed !== undefined) this.#addRenamed(answer.renamed);
       const { kind, text, files = [] } = answer.proof;
       if (OF_PEOPLE.includes(kind)) this.#statements.add(text);
       for (const [path, isConfirmed] of files) this.#files.set(path, isConfirmed);
@@ -47,6 +50,13 @@ export class GroundsCounter {
     this.#taken.set(uses.join(), { uses, keys: keys + 1, names: [...names, key].slice(0, NAMED_KEYS) });
   }
 
+  #addRenamed(name: NonNullable<Met['renamed']>): void {
+    const { keys, names } = this.#renamed;
+    // The answers arrive in any order, and the signed text must not depend on it.
+    const first = [...names, name].sort((one, other) => compareNames(one.key, other.key)).slice(0, NAMED_KEYS);
+    this.#renamed = { keys: keys + 1, names: first };
+  }
+
   addDecision({ by, reason }: Decision): void {
     this.#statements.add(`${by}: ${reason}`);
   }
@@ -55,7 +65,8 @@ export class GroundsCounter {
     const confirmedFiles = [...this.#files.values()].filter(Boolean).length;
     const unconfirmedFiles = this.#files.size - confirmedFiles;
     const taken = this.#taken.size === 0 ? {} : { takenUses: [...this.#taken.values()] };
-    return { ...this.#keys, confirmedFiles, unconfirmedFiles, statements: this.#statements.size, ...taken };
+    const renamed = this.#renamed.keys === 0 ? {} : { renamedKeys: this.#renamed };
+    return { ...this.#keys, confirmedFiles, unconfirmedFiles, statements: this.#statements.size, ...taken, ...renamed };
   }
 }
 
@@ -78,10 +89,17 @@ export function groundsInWords(grounds: Grounds | undefined): readonly string[] 
   return [
     `${list && `This rests on ${list}. `}keyferry has tried no application.`,
     ...(grounds.takenUses ?? []).map(takenSentence),
+    ...(grounds.renamedKeys === undefined ? [] : [renamedSentence(grounds.renamedKeys)]),
   ];
 }
 
 function takenSentence({ uses, keys, names }: TakenUses): string {
   const named = `${quantity(keys, 'key')} (${names.join(', ')}${keys > names.length ? ', …' : ''})`;
   return `On the new device, ${named} cannot ${uses.join(' or ')}, because a playbook has switched that off.`;
+}
+
+function renamedSentence({ keys, names }: RenamedKeys): string {
+  const list = names.map(({ key, label }) => `${key} is "${label}"`).join(', ');
+  const count = `${quantity(keys, 'key')} ${keys === 1 ? 'has' : 'have'}`;
+  return `On the new device, ${count} another label: ${list}${keys > names.length ? ', …' : ''}.`;
 }

@@ -13,8 +13,8 @@ import { hmacHash } from './needs/hmac-hash.ts';
 import { keyItself } from './needs/key-itself.ts';
 import { listedFiles } from './needs/listed-files.ts';
 import { listedUsage } from './needs/listed-usage.ts';
+import { names } from './needs/names.ts';
 import { objections } from './needs/objections.ts';
-import { ownName } from './needs/own-name.ts';
 import { preparedKey } from './needs/prepared-key.ts';
 import { readableRecords } from './needs/readable-records.ts';
 import { serviceMaterial } from './needs/service-material.ts';
@@ -125,10 +125,10 @@ export const NEEDS = {
     judge: trust,
   }),
   name: need({
-    title: 'a name of its own',
+    title: 'its names',
     blocks: ['check'],
     warns: [],
-    judge: ownName,
+    judge: names,
   }),
   // These two needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({

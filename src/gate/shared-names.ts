@@ -1,37 +1,49 @@
 /**
- * A PKCS#11 device accepts several keys with one label and id, and an application then gets any of them. So a copy is
- * of no use if a key from elsewhere has its name. Keys that share a name on the old device may go on sharing it.
+ * Many devices accept several keys with one label, and an application that searches by it then fails or gets any of
+ * them. So a copy is of no use if a key from elsewhere has its name. Keys that share a name on the old device may go
+ * on sharing it.
  */
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
 import type { GateContext } from './context.ts';
+import type { DeviceIndex } from './device-index.ts';
+import { allLabelsOn, repeatedLabelsOn } from './label-lists.ts';
 
 export interface NameQuestion {
   readonly old: Locator;
   /** The name of its copy or successor. */
   readonly name: Locator;
-  /** False for a plan, which asks before the key moves. */
+  /** False if the list of the new device may lack the key, because a plan or a run asks. */
   readonly hasArrived: boolean;
 }
 
-export const canShareName = ({ settings }: BoundDevice, { label, id }: Locator): boolean =>
-  conventionsOf(settings).isToken === true && (label !== '' || id !== '');
+export function canShareName({ settings }: BoundDevice, { label, id }: Locator): boolean {
+  const { isToken, allowsEqualLabels } = conventionsOf(settings);
+  return (isToken === true && id !== '') || ((isToken ?? allowsEqualLabels) === true && label !== '');
+}
 
-/** True if the new device has a key with this name that is not known to come from the old key or its namesakes. */
-export async function hasForeignNamesake(
-  { old, name, hasArrived }: NameQuestion,
-  { indexes, ledger, options: { salt } }: GateContext,
-): Promise<boolean> {
+async function idsWithLabel(to: DeviceIndex, { name, hasArrived }: NameQuestion): Promise<ReadonlyMap<string, number>> {
+  return (await (hasArrived ? repeatedLabelsOn(to) : allLabelsOn(to))).idsOf(name);
+}
+
+/** True if the new device has a key with this label and id that is not known to come from the old key or a namesake. */
+export async function hasForeignNamesake(question: NameQuestion, context: GateContext): Promise<boolean> {
+  const { old, name, hasArrived } = question;
+  const { indexes, ledger } = context;
   const [from, to] = [indexes.get(old.serial), indexes.get(name.serial)];
-  if (from === undefined || to === undefined) return false;
-  if (!canShareName(to.bound, name)) return false;
-  if (hasArrived && !(await to.isRepeated(name))) return false;
+  if (from === undefined || to === undefined || !canShareName(to.bound, name)) return false;
+  // A device with unique ids can show one id for two kinds of object of the same class.
+  if (!conventionsOf(to.bound.settings).isToken) return false;
+  if (hasArrived && ((await idsWithLabel(to, question)).get(name.id) ?? 0) < 2) return false;
   const knows = ({ description }: BoundDevice) => description.capabilities.fingerprints;
   const methods = FINGERPRINT_METHODS.filter(
     (each) => knows(from.bound).includes(each) && knows(to.bound).includes(each),
   );
+  const { salt } = context.options;
   const sources = await from.fingerprintsNamed(old, { salt, methods });
   const present = await to.fingerprintsNamed(name, { salt, methods });
   const known = new Set(sources);
@@ -45,3 +57,43 @@ export async function hasForeignNamesake(
 
 const isSameName = (one: Locator, other: Locator): boolean =>
   one.serial === other.serial && one.label === other.label && one.id === other.id;
+
+/**
+ * Returns the id of a key from elsewhere that has this label and another id, or undefined. A key with the label and id
+ * of another old key is left to the question about that key.
+ */
+export async function foreignIdWithLabel(question: NameQuestion, context: GateContext): Promise<string | undefined> {
+  const { old, name } = question;
+  const [from, to] = [context.indexes.get(old.serial), context.indexes.get(name.serial)];
+  if (from === undefined || to === undefined || name.label === '' || !canShareName(to.bound, name)) return undefined;
+  const ids = await idsWithLabel(to, question);
+  if (ids.size === (ids.has(name.id) ? 1 : 0)) return undefined;
+
+  // Thousands of keys can share one label.
+  const list = `foreign ids ${question.hasArrived} ${old.serial}/${old.label} ${name.class}/${name.label}`;
+  const foreign = await to.once(list, async () => {
+    const oldIds = (await allLabelsOn(from)).idsOf(old);
+    const origins = await originsOn(from, context.ledger);
+    const isFromNamesake = (id: string): boolean => {
+      if (old.label === name.label && oldIds.has(id)) return true;
+      const origin = origins.get(nameInList({ ...name, id }));
+      // A key that has given up its label leaves it to its replacement, which applications must then find alone.
+      return origin?.locator.label === old.label && (origin.destroyed !== undefined || oldIds.has(origin.locator.id));
+    };
+    return [...ids.keys()].filter((id) => !isFromNamesake(id));
+  });
+  return foreign.find((id) => id !== name.id);
+}
+
+const nameInList = ({ serial, class: keyClass, label, id }: Locator): string => [serial, keyClass, label, id].join('/');
+
+/** Maps the name of each recorded copy or successor to its old key on this device. */
+function originsOn(from: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, KeyEntry>> {
+  return from.once('origins', async () => {
+    const origins = new Map<string, KeyEntry>();
+    for (const entry of ledger.keys())
+      for (const { state, locator } of entry.locator.serial === from.bound.description.serial ? entry.arrivals : [])
+        if (state === 'holds') origins.set(nameInList(locator), entry);
+    return origins;
+  });
+}

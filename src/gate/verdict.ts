@@ -53,7 +53,9 @@ function clearanceOf(substitute: Substitute, answers: Answers): Pick<Verdict, 'f
   }
   const { finding } = substitute;
   const taken = takenFrom(substitute);
-  const reason = taken.length === 0 ? substitute.reason : `${substitute.reason}; it ${takenInWords(taken)}`;
+  const renamed = answers.key?.state === 'met' ? answers.key.renamed : undefined;
+  const found = `${substitute.reason}${renamed === undefined ? '' : `, with the label "${renamed.label}"`}`;
+  const reason = taken.length === 0 ? found : `${found}; it ${takenInWords(taken)}`;
   const record = recordOfCopy(substitute);
   if (finding === 'same' && record?.expiresAt !== undefined)
     return {

@@ -5,7 +5,16 @@ import { RESTRICTION_NAMES } from './restrictions.ts';
 /** With this consent, an HMAC key with a type such as CKK_SHA256_HMAC arrives as a generic secret. */
 export const HMAC_TYPE = 'hmac-type';
 
-export const LOSS_NAMES: readonly string[] = [...RESTRICTION_NAMES, ...USAGE_ATTRIBUTES, 'sign-recover', HMAC_TYPE];
+/** With this consent, the label or alias of a key may find another key, because applications search by id. */
+export const NAME_LOSS = 'name';
+
+export const LOSS_NAMES: readonly string[] = [
+  ...RESTRICTION_NAMES,
+  ...USAGE_ATTRIBUTES,
+  'sign-recover',
+  HMAC_TYPE,
+  NAME_LOSS,
+];
 
 /** `user:NAME` stands for a user with whom the old key is shared. */
 const NAME = `(${LOSS_NAMES.join('|')}|user:[^, ]+)`;

@@ -57,6 +57,8 @@ export interface Witness {
    * a label becomes an alias, so the locator of the copy does not have it.
    */
   readonly aliasLabels?: Map<string, string> | undefined;
+  /** Only for a run that sets aliases: maps the id of each new key to its alias. */
+  readonly aliases?: Map<string, string> | undefined;
 }
 
 export interface Dated {

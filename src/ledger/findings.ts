@@ -49,6 +49,13 @@ const TABLE = {
   accepted: { ...CLEARED, words: 'cannot be compared; the run accepted that with verify: weak', hasSuccessor: false },
   'other-key': { ...FAULT, words: 'ANOTHER KEY with this name on NEW', refutes: true, task: 'decision' },
   'shared-name': { ...FAULT, words: 'on NEW, but ANOTHER KEY there has the same label and id', task: 'decision' },
+  'taken-name': { ...FAULT, words: 'on NEW, but its name finds ANOTHER KEY there', advice: 'none', task: 'decision' },
+  'lost-name': {
+    ...PENDING,
+    words: 'on NEW, but only under the name of another key',
+    refutes: true,
+    task: 'move',
+  },
   'lost-use': {
     ...FAULT,
     words: 'the copy on NEW cannot do all that the old key can',

@@ -278,6 +278,14 @@ export interface Grounds {
   readonly statements: number;
   /** The uses that playbooks have taken from copies or successors. Absent if there are none. */
   readonly takenUses?: readonly TakenUses[];
+  /** The keys whose copies or successors have a label that no list has chosen. Absent if there are none. */
+  readonly renamedKeys?: RenamedKeys;
+}
+
+export interface RenamedKeys {
+  /** The number of old keys, and the first ones with their labels on the new device. */
+  readonly keys: number;
+  readonly names: readonly { readonly key: string; readonly label: string }[];
 }
 
 export interface TakenUses {

@@ -97,6 +97,7 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   inputs: Object.fromEntries(Object.entries(plan.inputs).map(([name, value]) => [name, String(value)])),
   typedInputs: plan.migrationPlan === undefined ? plan.typedInputs : undefined,
   hmacHash: hashNamedIn(plan),
+  aliases: aliasSteps(plan).length === 0 ? undefined : new Map(),
   aliasLabels: plan.migration === undefined ? undefined : new Map(),
 });
 
@@ -113,6 +114,10 @@ export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent =>
   allowedLosses: lossesIn(inputs.allow_lost),
   hmacHash: readHash(inputs.hmac_hash),
 });
+
+/** Plans of earlier releases record no fact for these steps. */
+const aliasSteps = ({ each }: PlanHead): string[] =>
+  each.filter((line) => /\.(point|create)-alias$/.test(line.do)).map(({ id }) => id);
 
 const NEVER = (): boolean => false;
 
@@ -189,6 +194,7 @@ class RunFacts {
   readonly #requested = new Map<number | null, RequestOutputs>();
   /** The result that the run has put in place for each item. */
   readonly #committed = new Map<number | null, CutOver>();
+  readonly #aliases = new Map<number | null, string>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
   readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
@@ -369,6 +375,10 @@ class RunFacts {
         const { digest, iv, original_digest: originalDigest } = entry.outputs as Partial<Record<string, string>>;
         this.#committed.set(entry.call.item, { digest, iv, originalDigest });
       }
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: aliasSteps(this.#record.plan) })) {
+      const { alias } = (entry.kind === 'outcome' && entry.outputs) || {};
+      if (entry.kind === 'outcome' && typeof alias === 'string') this.#aliases.set(entry.call.item, alias);
+    }
     const certified = new Map<string, number>();
     for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
@@ -558,6 +568,8 @@ class RunFacts {
     const { fingerprint } = entry.mark?.by === this.#by ? entry.mark : { fingerprint: null };
     const { result, strength } = stored.verification ?? {};
     const { source } = stored.item;
+    const alias = this.#aliases.get(stored.item.index);
+    if (alias !== undefined && arrived !== undefined) fact.by.aliases?.set(onlyCopy(arrived.id), alias);
     if (isService && source.kind === 'key' && source.newName?.label !== undefined)
       fact.by.aliasLabels?.set(locatorName(record.locator), source.newName.label);
     entry.arrive({

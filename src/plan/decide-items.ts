@@ -27,7 +27,7 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { SamePaths } from '../storage/same-path.ts';
 import { type Draft, newDraft } from './draft.ts';
-import { gateFindings, noteRefutation, sharedNameFindings, withNamesakeJudged } from './retirement/gate-findings.ts';
+import { gateFindings, noteRefutation, withNamesakeJudged } from './retirement/gate-findings.ts';
 import { insteadOfWeakCopy } from './retirement/switched-off-keys.ts';
 import { adoptOutputs, compareLocators, itemScope, keyScope } from './selection/sources.ts';
 import { ChangedKeys } from './steps/changed-keys.ts';
@@ -40,6 +40,7 @@ import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts'
 import { withChanges } from './steps/preview-changes.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
 import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { takenNameFindings, withOwnCopies } from './target/name-findings.ts';
 import { isPreparedKeyUnproven, tieToServiceKeys } from './target/service-keys.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
 import { unprovenKeyFinding } from './target/unproven-keys.ts';
@@ -526,6 +527,7 @@ async function previewStep(
   if (findings.length !== calls.length) {
     throw new Error(`${step.target} gave ${findings.length} answers to ${calls.length} previews of ${step.action}`);
   }
+  findings = await withOwnCopies(step, { drafts: askedDrafts, calls, findings }, context);
   if (step.spec.establishes === 'successor')
     findings = await inParallel(askedDrafts.entries(), keysAtOnce(context.devices.values()), ([at, draft]) =>
       withNamesakeJudged(step, draft, findings[at] ?? [], context),
@@ -535,7 +537,7 @@ async function previewStep(
     keysAtOnce(context.devices.values()),
     async ([at, draft]) => [
       ...(await gateFindings(step, calls[at] ?? {}, draft, context)),
-      ...(await sharedNameFindings(step, draft, findings[at] ?? [], context)),
+      ...(await takenNameFindings(step, draft, { args: calls[at] ?? {}, findings: findings[at] ?? [] }, context)),
     ],
   );
   for (const [at, draft] of askedDrafts.entries()) {

@@ -76,6 +76,8 @@ export interface MakePlanOptions {
   readonly fileStates?: FileStates | undefined;
   /** True if keys will probably move, so that it pays to prepare their trials before they are known. */
   readonly expectsMoves?: boolean;
+  /** True if the plan only finds the routes of the keys for a migration. */
+  readonly isSurvey?: boolean;
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;
@@ -108,6 +110,7 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
     ledger,
     override,
     migration,
+    isSurvey: options.isSurvey,
     repeatsProofs: options.ledger !== undefined,
     openFolders: options.openFolders,
     escrows: options.escrows,

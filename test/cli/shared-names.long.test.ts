@@ -1,6 +1,8 @@
-/** Different keys with one label and id go to one device. */
+/** A name that has found one key on the old device must find its copy or successor on the new one. */
 import { expect, test } from 'vitest';
-import { screenOf } from '../support/files/listed-data.ts';
+import { OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
+import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
+import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 
 const threeTokens = (): MigrationFixture =>
@@ -56,4 +58,88 @@ test('a list cannot give a key the name of another key that moves', async () => 
   fixture.describe('keys: keys.csv');
   expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit [23]/);
   expect((await fixture.labels('target')).length).toBeLessThan(2);
+});
+
+test.each([
+  ['copy', true],
+  ['successor', false],
+])('a %s does not join a foreign key with its label, unless applications search by id', async (_kind, isExportable) => {
+  const fixture = threeTokens();
+  await fixture.fill('archive-', 1, { isExportable });
+  await generate(fixture, 'target', OLD_KEY, 'a7');
+  fixture.describe(STATED);
+  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(
+    /^exit 3.*already has another key with the label.*new-label/,
+  );
+  const playbook = isExportable ? 'to-hsm' : 'replace-keys';
+  expect(await screenOf(fixture, 'plan', playbook, '-i', 'prefix=')).toMatch(/^exit 0.*may get the wrong key/);
+
+  await fixture.migrate(0, '-i', 'allow_lost=name');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*has the same label.*add name to the input allow_lost/);
+  expect((await fixture.retire(4, 1)).runs).toEqual([]);
+  await fixture.json(0, 'check', '-i', 'allow_lost=name');
+});
+
+test('a list cannot give a key the label of another key that moves', async () => {
+  const fixture = threeTokens();
+  await generate(fixture, 'source');
+  await generate(fixture, 'source', 'spare', '02');
+  fixture.write('keys.csv', 'label,new-label\nmaster,\nspare,master\n');
+  fixture.describe('keys: keys.csv');
+  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 3.*would have its new label too/);
+});
+
+/** Gives the private key `shop` a second name, which belongs to the second wave. */
+async function withSecondName(target: string, pair = newPair()): Promise<MigrationFixture> {
+  const quotas = target === 'kms' ? `, quotas: ${JSON.stringify(NO_QUOTAS)}` : '';
+  const fixture = new MigrationFixture(
+    simulated('source', 'pkcs11') + simulated('target', target, quotas) + simulated('spare', 'pkcs11'),
+  );
+  await fixture.labels('source');
+  for (const label of ['shop', 'billing']) await putPair(fixture, label, pair, true);
+  fixture.write('keys.csv', 'label,wave\nshop,1\nbilling,2\n');
+  const escrow = target === 'kms' ? 'escrow: spare' : '';
+  fixture.describe(`keys: keys.csv\n${escrow}`);
+  await fixture.migrate(0, '--wave', '1');
+  return fixture;
+}
+
+test.each(['pkcs11', 'yubihsm', 'vault', 'kms'])(
+  'the second name of a key gets a copy of its own on %s',
+  async (target) => {
+    const fixture = await withSecondName(target);
+    expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*only under the name of another key/);
+    await fixture.migrate(0, '--wave', '2');
+    expect(await fixture.labels('target', 'key.class == "private"')).toEqual(['billing', 'shop']);
+    await fixture.json(0, 'check');
+  },
+);
+
+test('the second name also moves after the first one is destroyed, and a single playbook only warns', async () => {
+  const fixture = await withSecondName('pkcs11');
+  expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=billing')).toMatch(
+    /^exit 0.*only under the name of another key/,
+  );
+  for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
+  await fixture.retire(4, 3, '--wave', '1', '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--wave', '1');
+  await fixture.migrate(0);
+  expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
+});
+
+test('check names an alias that has been moved to another key, but not one that is deleted', async () => {
+  const fixture = await withSecondName('kms');
+  await fixture.migrate(0);
+  const run = (step: string) => {
+    const find = '{ id: other, do: target.find-key, with: { alias: alias/keyferry/billing } }';
+    fixture.write('edit.yaml', `keyferry: 1\nplaybook: edit\ndevices: { target: kms }\nprepare: [${find}, ${step}]\n`);
+    return fixture.json(0, 'run', 'edit.yaml', '--yes', '--home', 'others');
+  };
+  const moving = 'alias: alias/keyferry/shop, key: "${{ steps.other.key }}"';
+  await run(`{ do: target.point-alias, with: { ${moving}, replace: true } }`);
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*alias\/keyferry\/shop on target names another key/);
+  await fixture.json(0, 'check', '-i', 'allow_lost=name');
+  await run(`{ do: target.delete-alias, with: { ${moving} } }`);
+  await fixture.json(0, 'check');
 });

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import { CKM, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { NeedName } from '../../src/gate/needs.ts';
 import type { QuestionKind } from '../../src/gate/questions.ts';
 import { deleteFromHsm, generateRsaKek, inHsm, switchOffInHsm } from '../sequences/device-keys.ts';
@@ -251,6 +251,22 @@ test('a file counts for a certificate only if the other site cannot store it', a
   editFile(sites.berlin, 'devices.yaml', 'simulated/target', 'simulated/target, capabilities: { certificates: false }');
   await sites.answer();
   expect(await sites.check()).toMatch(CAN_GO);
+});
+
+test('a public key that the other site has lost keeps the pair, until the handover brings it again', async () => {
+  const sites = await withCertifiedKey();
+  await sites.handOver();
+  await inHsm(stateOf(sites.berlin, 'target'), async ({ module, session }) => {
+    const [handle = 0n] = await module.findObjects(session, template({ CLASS: CKO.PUBLIC_KEY, LABEL: 'web' }));
+    await module.C_DestroyObject(session, handle);
+  });
+  await sites.answer();
+  expect(await sites.check()).toMatch(/^exit 5.*its public key is missing at the other site; run handover-2-pack/);
+  await sites.handOver();
+  expect(await sites.check()).toMatch(CAN_GO);
+
+  sites.rewriteReceipts((text) => text.replace(/,"conventions":.*/, '}'));
+  expect(await sites.check()).toMatch(/^exit 0.*do not record the public key of a copy/);
 });
 
 test('step 1 restricts the public key of a confirmed pair too', async () => {

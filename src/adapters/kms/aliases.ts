@@ -4,6 +4,7 @@
  * to another key unless the playbook asks for it.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
+import type { HasAliases } from '../../device/abilities.ts';
 import type { OutputSpec } from '../../device/action-spec.ts';
 import type { Finding } from '../../device/adapter.ts';
 import { permanent } from '../../device/kit/arguments.ts';
@@ -52,6 +53,24 @@ export async function aliasTarget(kms: KmsConnection, alias: string): Promise<Ke
 export async function findTarget(kms: KmsConnection, alias: string): Promise<KeyMetadata | null> {
   return (await kms.lookRepeatedly(async () => (await aliasTarget(kms, alias)) ?? undefined)) ?? null;
 }
+
+export const showsAliases = (kms: KmsConnection): HasAliases => ({
+  async listAliases() {
+    const aliases = await kms.catalog.aliases().catch((error: unknown) => {
+      if (error instanceof KeyferryError && error.code === 'permission-missing') return [];
+      throw error;
+    });
+    return new Map(aliases.map(({ AliasName = '', TargetKeyId = '' }) => [AliasName, TargetKeyId]));
+  },
+  async keyOfAlias(alias, expectedId) {
+    let id: string | null = null;
+    await kms.lookRepeatedly(async () => {
+      id = (await aliasTarget(kms, alias))?.KeyId ?? null;
+      return id === expectedId || undefined;
+    });
+    return id;
+  },
+});
 
 /**
  * Waits until the alias points to the key `expected`, or until the alias is gone if `expected` is null. `target` is the

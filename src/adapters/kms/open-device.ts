@@ -31,6 +31,7 @@ import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, type Locator, labelHex } from '../../keys/key-record.ts';
 import { KMS_ACTIONS } from './actions/actions.ts';
+import { showsAliases } from './aliases.ts';
 import { KmsConnection } from './connection.ts';
 import { holdsKeks } from './data-keys.ts';
 import { repeatedKeys } from './earlier-copies.ts';
@@ -108,7 +109,7 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
     super(kms, KMS_ACTIONS);
     this.#kms = kms;
     this.#description = description;
-    Object.assign(this, holdsKeks(kms));
+    Object.assign(this, holdsKeks(kms), showsAliases(kms));
   }
 
   async describe(): Promise<DeviceDescription> {

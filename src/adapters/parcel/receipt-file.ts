@@ -84,6 +84,7 @@ function parseCopy(json: string): ExaminedCopy | null {
     typeof copy.adapter === 'string' &&
     LISTS.every((name) => isTexts(copy[name])) &&
     isTexts(copy.publicUses ?? []) &&
+    isTexts([copy.foreignId ?? '', copy.name === undefined ? '' : copy.name?.label]) &&
     FLAGS.every((name) => typeof copy[name] === 'boolean');
   return isComplete ? copy : null;
 }

@@ -69,6 +69,8 @@ export interface CopyDescription extends CopyState {
   readonly place: string;
   /** Says how keyferry adds a missing part to the key. */
   readonly wayToComplete: string;
+  /** Says how keyferry copies the material again, under another name. */
+  readonly wayToName: string;
   /** The end of advice to change the key with the tool of its device. It is empty if keyferry sees that by itself. */
   readonly afterChange: string;
 
@@ -86,7 +88,9 @@ export interface CopyDescription extends CopyState {
   padding(name: string, uses?: readonly Usage[]): Promise<SureFact<Padding>>;
   /** The name of the only format of ciphertexts that the key reads. */
   format(): Promise<Fact<string>>;
-  names(): Promise<Fact<Names>>;
+  name(): Promise<SureFact<Name>>;
+  /** A key from elsewhere that a name of this key finds, or null. */
+  rival(): Promise<Fact<Rival | null>>;
   /** The only hash with which the key computes HMACs. */
   hash(): Promise<Fact<Purpose>>;
   /** The only usage of the key. */
@@ -133,10 +137,17 @@ export interface Padding extends SampleResult {
   readonly isReported?: true;
 }
 
-export interface Names {
-  /** True if a key from elsewhere has the label and id of this key. */
-  readonly hasForeignNamesake: boolean;
+/** In hex. The id is absent if the device has chosen it. */
+export interface Name {
+  readonly label: string;
+  readonly id?: string | undefined;
 }
+
+/** `id` is the id of the other key. */
+export type Rival =
+  | { readonly by: 'label-and-id' }
+  | { readonly by: 'label'; readonly id: string }
+  | { readonly by: 'alias'; readonly alias: string; readonly id: string; readonly ownId: string };
 
 /** A property that nobody can change, so that a wrong value needs another key. */
 export interface Purpose {

@@ -14,10 +14,11 @@ import {
   type CopyDescription,
   type Fact,
   known,
-  type Names,
+  type Name,
   type NewCertificates,
   type Padding,
   type Purpose,
+  type Rival,
   type SureFact,
   type Unknown,
   type Users,
@@ -34,6 +35,7 @@ export class Forecast implements CopyDescription {
   readonly holder: BoundDevice;
   readonly witness = 'device';
   readonly wayToComplete = 'move the key again';
+  readonly wayToName = 'run keyferry migrate';
   readonly afterChange = '';
   readonly #context: GateContext;
   readonly #old: OldKey;
@@ -106,7 +108,11 @@ export class Forecast implements CopyDescription {
     return ciphertextFormat === undefined ? CANNOT_HAVE : known(ciphertextFormat);
   }
 
-  async names(): Promise<Fact<Names>> {
+  async name(): Promise<SureFact<Name>> {
+    return LEFT_TO_RUN;
+  }
+
+  async rival(): Promise<Fact<Rival | null>> {
     return LEFT_TO_RUN;
   }
 

@@ -11,10 +11,11 @@ import {
   type CopyDescription,
   type Fact,
   known,
-  type Names,
+  type Name,
   type NewCertificates,
   type Padding,
   type Purpose,
+  type Rival,
   type SureFact,
   type Unknown,
   type Users,
@@ -34,6 +35,7 @@ export class InReceipt implements CopyDescription {
   readonly deviceName = 'the other site';
   readonly place = 'at the other site';
   readonly wayToComplete = PACK_AGAIN;
+  readonly wayToName = `copy that key under this name with the tool of its device, and then ${ASK_AGAIN}`;
   readonly afterChange = `, and then ${ASK_AGAIN}`;
   readonly #examined: ExaminedCopy | undefined;
   readonly #certificateFolder: string;
@@ -116,8 +118,16 @@ export class InReceipt implements CopyDescription {
     );
   }
 
-  names(): Promise<Fact<Names>> {
-    return this.#read(({ hasForeignNamesake }) => known({ hasForeignNamesake }));
+  name(): Promise<SureFact<Name>> {
+    return this.#read(({ name }) => (name === undefined ? UNRECORDED : known(name)));
+  }
+
+  rival(): Promise<Fact<Rival | null>> {
+    return this.#read(({ hasForeignNamesake, foreignId }): Fact<Rival | null> => {
+      if (hasForeignNamesake) return known({ by: 'label-and-id' });
+      if (foreignId === undefined) return UNRECORDED;
+      return known(foreignId === null ? null : { by: 'label', id: foreignId });
+    });
   }
 
   hash(): Promise<Fact<Purpose>> {

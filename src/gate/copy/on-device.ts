@@ -1,8 +1,9 @@
 /** Describes a copy or successor on an open device, by reading that device. */
 import { relative } from 'node:path';
-import { changesFormat, conventionsOf } from '../../device/conventions.ts';
+import { hasAliases } from '../../device/abilities.ts';
+import { changesFormat, conventionsOf, type DeviceConventions } from '../../device/conventions.ts';
 import { fingerprintOf } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Usage, usesIn } from '../../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
 import { kmsUsageOf } from '../../keys/kms-usage.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { onCode, saltBytes } from '../../proof/material.ts';
@@ -12,7 +13,7 @@ import type { DeviceIndex } from '../device-index.ts';
 import type { OldKey } from '../old-key.ts';
 import { publicObjectsOn } from '../public-keys.ts';
 import { Samples, type TriedKey } from '../samples.ts';
-import { canShareName, hasForeignNamesake } from '../shared-names.ts';
+import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../shared-names.ts';
 import { demandsOn } from '../successor-certificates.ts';
 import {
   CANNOT_HAVE,
@@ -20,10 +21,11 @@ import {
   type CopyDescription,
   type Fact,
   known,
-  type Names,
+  type Name,
   type NewCertificates,
   type Padding,
   type Purpose,
+  type Rival,
   type SureFact,
 } from './description.ts';
 import { StateOnDevice } from './state-on-device.ts';
@@ -38,6 +40,7 @@ export interface KeyOnDevice {
 export class OnDevice extends StateOnDevice implements CopyDescription {
   readonly witness = 'device';
   readonly wayToComplete = 'move the key again';
+  readonly wayToName = 'run keyferry migrate, which copies it under its own name';
   readonly afterChange = '';
   readonly #context: GateContext;
   readonly #old: OldKey;
@@ -126,11 +129,30 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     return ciphertextFormat === undefined ? CANNOT_HAVE : known(ciphertextFormat);
   }
 
-  async names(): Promise<Fact<Names>> {
+  async name(): Promise<SureFact<Name>> {
+    return known(nameOn(this.conventions, this.record.locator));
+  }
+
+  async rival(): Promise<Fact<Rival | null>> {
     const { locator } = this.record;
-    if (!canShareName(this.holder, locator)) return CANNOT_HAVE;
+    if (!canShareName(this.holder, locator)) return await this.#rivalByAlias();
     const question = { old: this.#old.record.locator, name: locator, hasArrived: true };
-    return known({ hasForeignNamesake: await hasForeignNamesake(question, this.#context) });
+    if (await hasForeignNamesake(question, this.#context)) return known({ by: 'label-and-id' });
+    const id = await foreignIdWithLabel(question, this.#context);
+    return known(id === undefined ? null : { by: 'label', id });
+  }
+
+  /** Only the run that has set an alias knows it. An alias that somebody has deleted finds no wrong key. */
+  async #rivalByAlias(): Promise<Fact<Rival | null>> {
+    const { device, description } = this.holder;
+    const ownId = this.record.locator.id;
+    const arrival = this.#old.entry?.arrivals.find(({ locator }) => locator.serial === description.serial);
+    const alias = arrival?.by.aliases?.get(arrival.locator.id);
+    if (alias === undefined || !hasAliases(device)) return CANNOT_HAVE;
+    const listed = await this.#on.once('aliases', () => device.listAliases());
+    // The list may be older than the last change of the alias.
+    const id = listed.get(alias) === ownId ? ownId : await device.keyOfAlias(alias, ownId);
+    return known(id === null || id === ownId ? null : { by: 'alias', alias, id, ownId });
   }
 
   async hash(): Promise<Fact<Purpose>> {
@@ -149,6 +171,9 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     return known({ value: kmsUsageOf(this.record) ?? 'unknown', wayToAnother });
   }
 }
+
+export const nameOn = ({ isToken }: DeviceConventions, { label, id }: Locator): Name =>
+  isToken ? { label, id } : { label };
 
 /** The paddings of a key service say nothing about data in the format of another device. */
 export const showsPaddings = (old: OldKey, { device, settings }: TriedKey['holder']): boolean =>

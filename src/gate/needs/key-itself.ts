@@ -1,10 +1,11 @@
 /** An old key needs a compared copy or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { type AttributeName, isOtherKcv, type KeyRecord } from '../../keys/key-record.ts';
+import { type AttributeName, isOtherKcv, type KeyRecord, shownName } from '../../keys/key-record.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
 import { ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
-import { type Answer, met, open } from '../answers.ts';
+import { type Answer, type Met, met, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { unexpectedLabel } from '../name-owner.ts';
 import { whyUnadopted } from '../unadopted-successor.ts';
 import { usesLostSince } from './uses.ts';
 
@@ -17,9 +18,14 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
   if (isUnseen(key)) return met(stays.leftToRun());
   const unadopted = await whyUnadopted(key);
   if (unadopted !== null) return open('unadopted', unadopted);
-  if (substitute.kind !== 'none') return met(stays.substitute(substitute));
+  if (substitute.kind !== 'none') return { ...met(stays.substitute(substitute)), renamed: await renamingOf(key) };
   if (decision !== undefined) return met(stays.decision(decision));
   return open(substitute.finding, substitute.reason);
+}
+
+async function renamingOf({ context, old, copy }: KeyAtRisk): Promise<Met['renamed']> {
+  const label = copy && (await unexpectedLabel(context, old, copy));
+  return label === undefined ? undefined : { key: shownName(old.record), label };
 }
 
 async function sourceOf(copy: CopyAtRisk): Promise<Answer> {

@@ -428,7 +428,7 @@ class Check {
     const { finding, lost, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const reason = onlyCopy(verdict.reason);
-    if (finding === 'shared-name') return { finding, reason };
+    if (answers.name?.state === 'open' && finding === answers.name.finding) return { finding, reason };
     const copy = this.#keptCopy(verdict);
     const result = {
       finding,

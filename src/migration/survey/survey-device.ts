@@ -213,6 +213,7 @@ async function routesTo(
         devices,
         ...planning,
         expectsMoves: !isLossy && !hasArrivals(planning.ledger),
+        isSurvey: true,
         approvers: {},
         fingerprint: true,
         version: packageVersion(),

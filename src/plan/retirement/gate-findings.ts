@@ -223,22 +223,3 @@ function refusalOf(name: string, holder: BoundDevice, findings: readonly Finding
     reason: why === undefined ? cannotAdopt(name, holder) : `the key "${name}" cannot be adopted: ${why}`,
   };
 }
-
-/** In a migration, blocks a key whose copy would get the label and id of a key from elsewhere. */
-export async function sharedNameFindings(
-  step: Step,
-  { record }: Draft,
-  findings: readonly Finding[],
-  { gate, migration, devices, playbook }: PreviewContext,
-): Promise<readonly Finding[]> {
-  const name = findings.find(({ sharedName }) => sharedName !== undefined)?.sharedName;
-  if (name === undefined || record === null || gate === undefined || migration === undefined) return [];
-  if (
-    factOf(step, playbook) !== 'copy' ||
-    !(await gate.hasForeignNamesake({ old: record.locator, name, hasArrived: false }))
-  )
-    return [];
-  const device = devices.get(step.target)?.settings.name;
-  const reason = `${device} already has a key with this label and id that is not known to be its copy, and applications could not tell the two apart; rename that key, or give this one another name with the columns new-label and new-id in a list of keys`;
-  return [{ level: 'block', reason }];
-}

@@ -44,6 +44,8 @@ export interface PreviewContext {
   readonly override?: string | undefined;
   /** The name of the migration whose stage is planned. */
   readonly migration?: string | undefined;
+  /** True if the plan only finds the routes of the keys for a migration. */
+  readonly isSurvey?: boolean | undefined;
   /** True if a copy in a key service is unfinished as long as the ledger has no proof of its material. */
   readonly repeatsProofs?: boolean | undefined;
   /** True if the records of the items come from an earlier plan, so that their source keys may have changed or gone. */

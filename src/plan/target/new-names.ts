@@ -7,6 +7,7 @@ import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitute.ts';
+import { lossesIn, NAME_LOSS } from '../../keys/allowed-losses.ts';
 import { formsOfKey, formsOfName, labelWithoutVersion } from '../../keys/key-name.ts';
 import {
   type KeyRecord,
@@ -19,6 +20,7 @@ import {
 } from '../../keys/key-record.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { addTo, groupBy } from '../../lists-by-key.ts';
+import { isEscrow } from '../../plan-model/model.ts';
 import { readIfThere, refOn } from '../../proof/material.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
@@ -75,27 +77,38 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
   };
 }
 
-/** In a migration, blocks each key to which the list gives the label and id that another key will have too. */
-export function withDistinctNames(
-  candidates: readonly Candidate[],
-  { migration, playbook }: PreviewContext,
-): readonly Candidate[] {
+/** In a migration, blocks each key to which the list gives a label that a key with another old label will have too. */
+export function withDistinctNames(candidates: readonly Candidate[], context: PreviewContext): readonly Candidate[] {
+  const { migration, playbook, planScope } = context;
   const isRenamed = ({ source }: Candidate): boolean => source.kind === 'key' && source.newName !== undefined;
   const isCopying = playbook.each.some(({ spec }) => spec.establishes === 'copy');
   if (migration === undefined || !isCopying || !candidates.some(isRenamed)) return candidates;
-  const clashing = new Set<Candidate>();
-  for (const group of groupBy(candidates, (each) => nameOfItem(each, 'new')).values())
-    if (new Set(group.map((each) => nameOfItem(each, 'old'))).size > 1)
-      for (const each of group.filter(isRenamed)) clashing.add(each);
-  const problem = 'another key of this plan would have its new label and id too; change its new-label or new-id';
-  return candidates.map((each) => (clashing.has(each) ? { ...each, problem } : each));
+  const clashing = (nameOf: (name: Locator) => string | null): ReadonlySet<Candidate> => {
+    const groups = groupBy(candidates, (each) => nameOfItem(each, 'new', nameOf));
+    const oldNames = (group: readonly Candidate[]) => new Set(group.map((each) => nameOfItem(each, 'old', nameOf)));
+    return new Set(
+      [...groups].flatMap(([name, group]) => (name !== '' && oldNames(group).size > 1 ? group.filter(isRenamed) : [])),
+    );
+  };
+  const byName = clashing(({ id, label }) => `${id}/${label}`);
+  const searchesById = isEscrow(context) || lossesIn(planScope.inputs.allow_lost).includes(NAME_LOSS);
+  const byLabel = clashing(({ label }) => (searchesById || label === '' ? null : label));
+  return candidates.map((each) => {
+    if (byName.has(each)) return { ...each, problem: SAME_NAME };
+    return byLabel.has(each) ? { ...each, problem: SAME_LABEL } : each;
+  });
 }
 
-function nameOfItem({ source }: Candidate, which: 'old' | 'new'): string {
-  if (source.kind !== 'key') return source.path;
+const SAME_NAME = 'another key of this plan would have its new label and id too; change its new-label or new-id';
+const SAME_LABEL = `another key of this plan would have its new label too; change its new-label, or add ${NAME_LOSS} to the input allow_lost if all applications search by id`;
+
+/** Returns the empty text for an item without such a name. */
+function nameOfItem({ source }: Candidate, which: 'old' | 'new', nameOf: (name: Locator) => string | null): string {
+  if (source.kind !== 'key') return '';
   const newName = which === 'new' ? source.newName : undefined;
   const { locator } = renamed({ kind: 'key', device: '', locator: source.record.locator, newName });
-  return `${locator.class}/${locator.id}/${locator.label}`;
+  const name = nameOf(locator);
+  return name === null ? '' : `${locator.class}/${name}`;
 }
 
 /**

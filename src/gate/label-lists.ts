@@ -1,0 +1,58 @@
+/** Lists the ids of the keys that have each label on a device. A key without a label is listed under its id. */
+import { onlyCopy } from '../keys/compact-record.ts';
+import type { Locator } from '../keys/key-record.ts';
+import type { DeviceIndex } from './device-index.ts';
+
+type Name = Pick<Locator, 'class' | 'label' | 'id'>;
+
+/** Most labels belong to one key, which then needs no list. A map counts the keys with each id. */
+type Ids = string | Map<string, number>;
+
+class LabelList {
+  readonly #byClass = new Map<string, Map<string, Ids>>();
+
+  add(key: Name): void {
+    const labels = this.#byClass.get(key.class) ?? new Map<string, Ids>();
+    this.#byClass.set(key.class, labels);
+    const [place, id] = [onlyCopy(placeOf(key)), onlyCopy(key.id)];
+    const earlier = labels.get(place);
+    const ids = typeof earlier === 'string' ? new Map([[earlier, 1]]) : earlier;
+    labels.set(place, ids?.set(id, (ids.get(id) ?? 0) + 1) ?? id);
+  }
+
+  forgetUniqueLabels(): void {
+    for (const [keyClass, labels] of this.#byClass) {
+      const repeated = new Map<string, Ids>();
+      for (const [place, ids] of labels) if (typeof ids !== 'string') repeated.set(place, ids);
+      this.#byClass.set(keyClass, repeated);
+    }
+  }
+
+  /** Maps the id of each key with the class and label of `key` to the number of such keys. */
+  idsOf(key: Name): ReadonlyMap<string, number> {
+    const ids = this.#byClass.get(key.class)?.get(placeOf(key)) ?? NONE;
+    return typeof ids === 'string' ? new Map([[ids, 1]]) : ids;
+  }
+}
+
+const NONE: ReadonlyMap<string, number> = new Map();
+
+const placeOf = ({ label, id }: Name): string => label || `id ${id}`;
+
+async function readLabels({ bound }: DeviceIndex): Promise<LabelList> {
+  const list = new LabelList();
+  for await (const batch of bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+    for (const { locator } of batch) list.add(locator);
+  return list;
+}
+
+export const allLabelsOn = (index: DeviceIndex): Promise<LabelList> => index.once('labels', () => readLabels(index));
+
+/** Keeps only the labels of several keys in memory. That is enough for a question about a key that is there. */
+export function repeatedLabelsOn(index: DeviceIndex): Promise<LabelList> {
+  return index.once('repeated labels', async () => {
+    const list = await readLabels(index);
+    list.forgetUniqueLabels();
+    return list;
+  });
+}

@@ -1,0 +1,74 @@
+/**
+ * One secret can have several names on the old device, and each of them needs a copy. So a copy that has the name of
+ * one old key does not serve the applications of another one.
+ */
+import { conventionsOf } from '../device/conventions.ts';
+import { type Locator, labelText, renamed } from '../keys/key-record.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { addTo } from '../lists-by-key.ts';
+import { namedKey } from '../plan-model/key-list.ts';
+import type { GateContext } from './context.ts';
+import { type CopyDescription, type Name, valueIn } from './copy/description.ts';
+import type { DeviceIndex } from './device-index.ts';
+import type { OldKey } from './old-key.ts';
+
+/** Returns the name that the list of keys gives to the copy, or else the name of the old key. */
+export function chosenName(ledger: Ledger, old: OldKey['record'] | KeyEntry): Pick<Locator, 'label' | 'id'> {
+  const [newName] = ledger.choicesOf(old.locator.serial).flatMap((choices) => choices.newNameOf(namedKey(old)) ?? []);
+  return renamed({ kind: 'key', device: '', locator: old.locator, newName }).locator;
+}
+
+const fits = (name: Name, { label, id }: Pick<Locator, 'label' | 'id'>): boolean =>
+  name.label === label && (name.id === undefined || name.id === id);
+
+/** Returns the other old key for which the copy has got its name, or undefined. */
+export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: Name): Promise<Locator | undefined> {
+  const { ledger } = context;
+  const { locator } = old.record;
+  // Other devices choose the ids of their keys themselves.
+  const name = conventionsOf(old.bound.settings).isToken ? copyName : { label: copyName.label };
+  if (fits(name, locator) || fits(name, chosenName(ledger, old.record))) return undefined;
+
+  const own = context.indexOf(old.bound.role);
+  const recorded = (await entriesByChosenLabel(own, ledger)).get(name.label) ?? [];
+  const owners = recorded.filter((entry) => entry !== old.entry && fits(name, chosenName(ledger, entry)));
+  const destroyed = owners.find((entry) => entry.destroyed !== undefined && entry.locator.class === locator.class);
+  if (destroyed !== undefined) return destroyed.locator;
+
+  const namesake = { ...locator, label: name.label, id: name.id ?? '' };
+  for (const wanted of [namesake, ...owners.map((entry) => entry.locator)])
+    for (const key of await own.namesakes(wanted)) {
+      const isOther = key.class === locator.class && !fits(key, locator);
+      if (!isOther || !(wanted === namesake ? fits(name, key) : fits(wanted, key))) continue;
+      // A key that is switched off cannot show its material, and the name of the copy is hint enough.
+      if ((await old.compare(old.bound, key))?.isSame !== false) return key;
+    }
+  return undefined;
+}
+
+/** Lists only the keys that the old device cannot show under that label: those that are destroyed or get a new one. */
+function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly KeyEntry[]>> {
+  return own.once('entries by chosen label', async () => {
+    const entries = new Map<string, KeyEntry[]>();
+    for (const entry of ledger.keys()) {
+      if (entry.locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
+      const name = chosenName(ledger, entry);
+      if (entry.destroyed !== undefined || !fits(name, entry.locator)) addTo(entries, name.label, entry);
+    }
+    return entries;
+  });
+}
+
+/** Returns the label of the copy or successor if it is neither that of the old key nor the one in its row. */
+export async function unexpectedLabel(
+  { ledger }: GateContext,
+  { record }: OldKey,
+  copy: CopyDescription,
+): Promise<string | undefined> {
+  // Applications cannot search by label there.
+  if (copy.holder.description.capabilities.needsKeyIds) return undefined;
+  const label = valueIn(await copy.name())?.label;
+  if (label === undefined || label === record.locator.label) return undefined;
+  return label === chosenName(ledger, record).label ? undefined : (labelText(label) ?? label);
+}

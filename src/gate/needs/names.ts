@@ -1,0 +1,87 @@
+/**
+ * Applications search by name. So a name that found exactly the old key must find exactly its copy or successor.
+ *
+ * | on the new device, the name finds | answer |
+ * |---|---|
+ * | the key, or it has the name that somebody has chosen | met |
+ * | nothing, because one of the two keys was renamed | met, and the verdict shows the present name |
+ * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
+ * | another key, alone or beside the copy | open until the name is corrected |
+ *
+ * The consent `name` in `allow_lost` is for applications that search by id. So it does not cover an equal id.
+ */
+import { NAME_LOSS } from '../../keys/allowed-losses.ts';
+import { type Locator, labelText } from '../../keys/key-record.ts';
+import { type Answer, met, notConcerned, type Open, open } from '../answers.ts';
+import type { KeyAtRisk } from '../at-risk.ts';
+import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';
+import { withoutFact } from '../copy/unknown-facts.ts';
+import { otherOwnerOf } from '../name-owner.ts';
+
+const SOUGHT = { fact: 'which keys the label of a copy finds', finding: 'taken-name' } as const;
+const CONSENT = `if its applications search by id, add ${NAME_LOSS} to the input allow_lost`;
+
+export async function names(key: KeyAtRisk): Promise<Answer> {
+  const { stays, search, copy } = key;
+  if (copy === undefined) return notConcerned('no-substitute');
+  const answer = await withoutConsent(key, copy);
+  if (answer.state !== 'open' || answer.finding === 'shared-name') return answer;
+  if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));
+  return { ...answer, reason: `${answer.reason}; ${CONSENT}` };
+}
+
+async function withoutConsent(key: KeyAtRisk, copy: CopyDescription): Promise<Answer> {
+  const rival = await copy.rival();
+  if (rival.state === 'unknown') return withoutFact(key, copy, rival, SOUGHT);
+  const other = valueIn(rival) ?? null;
+  if (other?.by === 'label-and-id') return sharedName(copy);
+  const nameless = await underOtherName(key, copy);
+  if (nameless !== undefined) return nameless;
+  if (other !== null) return takenName(copy, other);
+  if (rival.state === 'cannot-have') return notConcerned('no-token-name');
+  return met(key.stays.shownBy(copy, 'no key from elsewhere with the same name'));
+}
+
+/** Returns undefined unless the copy has the name of another old key, or nobody knows that. */
+async function underOtherName(key: KeyAtRisk, copy: CopyDescription): Promise<Answer | undefined> {
+  // No two old keys share a successor.
+  if (key.noun === 'successor') return undefined;
+  const name = await copy.name();
+  if (name.state === 'unknown') return withoutFact(key, copy, name, SOUGHT);
+  const owner = await otherOwnerOf(key.context, key.old, name.value);
+  if (owner === undefined) return undefined;
+  const way = key.old.record.exportable
+    ? copy.wayToName
+    : `copy that key under this name with the tool of the device${copy.afterChange}`;
+  return open(
+    'lost-name',
+    `its material is ${copy.place} only as the copy of ${inWords(owner)}, so its own name finds nothing there; ${way}`,
+  );
+}
+
+const inWords = ({ label, id }: Locator): string =>
+  `${JSON.stringify(labelText(label) ?? label)}${id && ` (id ${id})`}`;
+
+function sharedName(copy: CopyDescription): Open {
+  const way =
+    copy.afterChange ||
+    ', or roll back the run that has moved one, and give that key a new-label and a new-id in a list of keys';
+  return open(
+    'shared-name',
+    `another key ${copy.place} has the same label and id, so applications may get the wrong one; ` +
+      `rename one of them with the tool of the device${way}`,
+  );
+}
+
+function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and-id' }>): Open {
+  if (rival.by === 'alias') {
+    const fact = `${rival.alias} ${copy.place} names another key (${rival.id}), so applications get the wrong one`;
+    return open('taken-name', `${fact}; point it to the key ${rival.ownId} again with the tool of the device`);
+  }
+  const other = rival.id === '' ? 'another key' : `another key (id ${rival.id})`;
+  return open(
+    'taken-name',
+    `${other} ${copy.place} has the same label, so applications that search by label may get the wrong one; ` +
+      `rename one of them with the tool of the device${copy.afterChange}`,
+  );
+}

@@ -1,0 +1,119 @@
+/**
+ * Asks the gate, before a key moves, whether its name will lead to it. A migration blocks a key or copies it again. A
+ * single playbook only warns, because scripts rely on what it does.
+ */
+import { carriesKeys } from '../../device/abilities.ts';
+import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
+import { lossesIn, NAME_LOSS } from '../../keys/allowed-losses.ts';
+import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../keys/key-record.ts';
+import { isEscrow } from '../../plan-model/model.ts';
+import type { Step } from '../../playbook/model.ts';
+import type { Draft } from '../draft.ts';
+import { factOf } from '../steps/gated-steps.ts';
+import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
+
+type Arguments = Readonly<Record<string, unknown>>;
+type Findings = readonly Finding[];
+
+interface Previewed {
+  readonly drafts: readonly Draft[];
+  readonly calls: readonly Arguments[];
+  readonly findings: readonly Findings[];
+}
+
+/** Returns undefined for an escrow device and a folder, because no application searches there. */
+function servingDevice(step: Step, context: PreviewContext): BoundDevice | undefined {
+  const holder = context.devices.get(step.target);
+  return holder === undefined || carriesKeys(holder.device) || isEscrow(context) ? undefined : holder;
+}
+
+const NAMELESS_COPY_WARNING =
+  'some keys are on the target only under the name of another key, and this run does not copy them again; migrate would give each name a copy';
+
+/** A device calls a key a duplicate if any key has its material. This returns the findings for a copy of its own. */
+export async function withOwnCopies(
+  step: Step,
+  { drafts, calls, findings }: Previewed,
+  context: PreviewContext,
+): Promise<readonly Findings[]> {
+  const { gate, playbook, devices, salt } = context;
+  const holder = servingDevice(step, context);
+  const isCopying = factOf(step, playbook) === 'copy' && playbook.over?.kind === 'keys';
+  if (!isCopying || gate === undefined || holder === undefined || salt === null) return findings;
+
+  const isRenamedCopy = ({ level, outputs }: Finding): boolean => level === 'duplicate' && outputs === undefined;
+  const suspects = [...drafts.entries()].filter(([at]) => findings[at]?.some(isRenamedCopy));
+  const answers = await inParallel(suspects, keysAtOnce(devices.values()), async ([at, draft]) => {
+    const { like } = calls[at] ?? {};
+    if (draft.record === null || !isKeyRef(like)) return [];
+    if (!(await gate.isOnlyUnderOtherName(like.device, draft.record, holder.role))) return [];
+    // Without a fingerprint, the device does not look for the material.
+    return [{ at, draft, call: { ...calls[at], like: { ...like, locator: { ...like.locator, fingerprint: null } } } }];
+  });
+  const nameless = answers.flat();
+  if (nameless.length === 0) return findings;
+  if (context.migration === undefined && context.isSurvey !== true) {
+    context.warnings?.add(NAMELESS_COPY_WARNING);
+    return findings;
+  }
+
+  const [ownCalls, ownDrafts] = [nameless.map(({ call }) => call), nameless.map(({ draft }) => draft)];
+  const own = await previewCalls(step, ownCalls, ownDrafts, context);
+  const result = [...findings];
+  const reason = `${holder.settings.name} has its material only under the name of another key, so it gets a copy of its own`;
+  for (const [index, { at }] of nameless.entries()) result[at] = [...(own[index] ?? []), { level: 'note', reason }];
+  return result;
+}
+
+const RENAME = 'rename that key, or give this one another name with';
+const TAKEN_LABEL_WARNING =
+  'other keys on the target have the labels of keys that this run creates, so applications that search by label may get the wrong key; --items names them';
+
+/** Reports a key from elsewhere that has the name which the copy or successor will get. */
+export async function takenNameFindings(
+  step: Step,
+  draft: Draft,
+  { args, findings }: { readonly args: Arguments; readonly findings: Findings },
+  context: PreviewContext,
+): Promise<Findings> {
+  const { gate, migration, playbook, devices } = context;
+  const [fact, { record }] = [factOf(step, playbook), draft];
+  if (record === null || gate === undefined || (fact !== 'copy' && fact !== 'successor')) return [];
+  const device = devices.get(step.target)?.settings.name;
+  const shared = findings.find(({ sharedName }) => sharedName !== undefined)?.sharedName;
+  const isShared = shared !== undefined && fact === 'copy' && migration !== undefined;
+  if (isShared && (await gate.hasForeignNamesake({ old: record.locator, name: shared, hasArrived: false }))) {
+    const fact = `${device} already has a key with this label and id that is not known to be its copy`;
+    const way = `${RENAME} the columns new-label and new-id in a list of keys`;
+    return [{ level: 'block', reason: `${fact}, and applications could not tell the two apart; ${way}` }];
+  }
+
+  const holder = servingDevice(step, context);
+  const isNew = draft.there === null && findings.every(({ level }) => level !== 'duplicate');
+  const name = holder && isNew ? arrivingName(args, holder) : undefined;
+  const id = name && (await gate.foreignIdWithLabel({ old: record.locator, name, hasArrived: false }));
+  if (name === undefined || id === undefined) return [];
+  const rival = `${device} already has another key with the label "${labelText(name.label)}"${id && ` (id ${id})`}`;
+  const fault = `${rival}, so applications that search by label may get the wrong one`;
+  if (lossesIn(draft.scope.inputs.allow_lost).includes(NAME_LOSS) || gate.hasConsent(record, NAME_LOSS))
+    return [{ level: 'note', reason: fault }];
+  if (migration === undefined) {
+    context.warnings?.add(TAKEN_LABEL_WARNING);
+    return [{ level: 'note', reason: fault }];
+  }
+  const consent = `if all applications search by id, add ${NAME_LOSS} to the input allow_lost`;
+  return [{ level: 'block', reason: `${fault}; ${RENAME} the column new-label in a list of keys; ${consent}` }];
+}
+
+/** Returns undefined if only the run will know the name. */
+function arrivingName({ like, label, id }: Arguments, { description }: BoundDevice): Locator | undefined {
+  if (!isKeyRef(like) || (label !== undefined && typeof label !== 'string')) return undefined;
+  const { locator } = renamed(like);
+  return {
+    ...locator,
+    serial: description.serial,
+    label: label === undefined ? locator.label : labelHex(label),
+    id: typeof id === 'string' ? id.toLowerCase() : locator.id,
+  };
+}
