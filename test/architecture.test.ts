@@ -104,7 +104,7 @@ describe('the architecture', () => {
 
   test.each([
     ['names a vendor', /kms|aws|vault|cloudhsm|luna|yubi|pkcs.?11|isKind|description\.adapter/i],
-    ['asks whether a copy is a receipt', /receipt|examined|\.witness|isFoundKey|\.basis/i],
+    ['asks whether a copy is a receipt', /receipt|examined|\.witness|\.basis/i],
     ['reads a copy past its description', /recordOfCopy|substitute\.(?:on|record|key|locator)\b|copy\.holder\.device/],
   ])('no need of the gate %s', (_fault, pattern) => {
     const needs = [...files].filter(([path]) => path.startsWith('src/gate/needs/'));

@@ -80,9 +80,6 @@ export type Substitute = FoundSubstitute | NoSubstitute;
 
 export const noSubstitute = (finding: Finding, reason: string): NoSubstitute => ({ kind: 'none', finding, reason });
 
-export const isFoundKey = (substitute: Substitute): substitute is FoundCopy | FoundSuccessor =>
-  substitute.kind === 'copy' || substitute.kind === 'successor';
-
 /** True if the material of the key is somewhere else, whatever else is wrong there. */
 export const hasCopy = (substitute: Substitute): substitute is FoundCopy | FoundReceipt =>
   substitute.kind === 'copy' || substitute.kind === 'receipt';

@@ -121,9 +121,9 @@ test('the second name also moves after the first one is destroyed, and a single 
     /^exit 0.*only under the name of another key/,
   );
   for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
-  await fixture.retire(4, 3, '--wave', '1', '--skip-wait');
+  await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Anna');
   await fixture.sign();
-  await fixture.retire(0, 3, '--wave', '1');
+  await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Anna');
   await fixture.migrate(0);
   expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
 });

@@ -25,7 +25,7 @@ import { isKeyRef } from '../../keys/key-record.ts';
 import { previewEach } from '../../plan/decide-items.ts';
 import { newDraft } from '../../plan/draft.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
-import { deletesSource, isKept, makesCopy } from '../../plan/steps/routes.ts';
+import { deletesSource, isKept, makesCopy, writesReceipt } from '../../plan/steps/routes.ts';
 import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/target/challenged-copies.ts';
 import { storedReason } from '../../plan-model/causes.ts';
 import { namedSuccessorIn } from '../../plan-model/key-list.ts';
@@ -236,6 +236,8 @@ async function lacksSteps(
   // This run started to create the key, in this process or an earlier one. So it also finishes the key.
   if (context.earlierCalls.size > 0 || context.createdObjects.some(({ step }) => makesCopy(step, playbook)))
     return true;
+  // The earlier receipt does not know the public key that this run has just added.
+  if (context.createdObjects.length > 0 && playbook.each.some(writesReceipt)) return true;
   // No device can say whether a run has proved the material. Only the plan has read that from the ledger.
   if (context.planned?.isUnproven) return true;
   const { values } = context;
