@@ -119,7 +119,7 @@ function bind(name: string, { adapter, conventions, keys, certificates, paddings
   const capabilities = { fingerprints: ['mac', 'public-key'], unwrap: [] };
   const description = { name, adapter, serial: name, trust: 'hardware', salt: SALT, capabilities };
   const settings = { name, adapter, conventions, driver: 'memory', values: {} };
-  return { role: name, settings, description, device } as BoundDevice;
+  return { role: name, settings, description, device } as unknown as BoundDevice;
 }
 
 const SALT_BYTES = Buffer.from(SALT, 'hex');
@@ -184,7 +184,7 @@ const NO_CHOICES: Partial<Choices> = {
   trustIn: () => [],
 };
 
-/** A receipt of release 0.5 counts only for steps 1 and 2, so it gets their question. The others get that of `check`. */
+/** A receipt of release 0.5 counts only for steps 1 and 2, so it gets their question, and not that of `check`. */
 export async function answerOf(need: NeedName, world: World, kind: Kind): Promise<Answer> {
   const { old, target, ledger, choices } = world;
   const record = recordOf('old', old.keys[0] as Key, SALT_BYTES);

@@ -83,7 +83,7 @@ const IMPORTED: Change = ({ ledger }) =>
 const OPENS_BACKUP: Change = ({ ledger }) => vi.spyOn(ledger.folders, 'opensBackup').mockReturnValue(true);
 const OBJECTED = inLedger({ others: { against: () => [{ finding: 'open-data', reason: 'a file needs it' }] } });
 const TRUSTED: Change = (world) => {
-  world.question.trust = 'they have the new key, says Anna';
+  asking({ trust: 'they have the new key, says Anna' })(world);
   inLedger({ project: { ...world.ledger.project, bindTrust: async () => true } })(world);
 };
 const RESTRICTED = source({ restrictions: { 'end-date': '20301231' } });
@@ -217,7 +217,7 @@ test.each(rows)('the need %s, if %s', async (need, _situation, key, changes, ...
   expect(answers).toEqual(Object.fromEntries(KINDS.map((kind, at) => [kind, cells[at]])));
 });
 
-test.each<readonly [NeedName, KeyKind, Kind, ...Change[]]>([
+const ASKING: readonly (readonly [NeedName, KeyKind, Kind, Change?])[] = [
   ['uses', 'aes', 'device'],
   ['certificates', 'signer', 'device'],
   ['certificates', 'signer', 'successor'],
@@ -227,13 +227,18 @@ test.each<readonly [NeedName, KeyKind, Kind, ...Change[]]>([
   ['unlisted-data', 'aes', 'device'],
   ['name', 'aes', 'device'],
   ['backups', 'rsa', 'device', OPENS_BACKUP],
-])('the need %s keeps a key of the kind %s if no fact about its %s is known', async (need, key, kind, ...changes) => {
-  for (const excuse of [undefined, 'left-to-run', 'unexamined'] as const) {
-    const world: World = { ...worldWith(key), unknown: { state: 'unknown', excuse, wayOn: 'ask the device' } };
-    for (const change of changes) change(world);
-    expect(await answerOf(need, world, kind), excuse).toHaveProperty('state', 'open');
-  }
-});
+];
+
+test.each(ASKING.map(([need, key, kind, change]) => ({ need, key, kind, change })))(
+  'the need $need keeps the key if no fact about its $kind is known',
+  async ({ need, key, kind, change }) => {
+    for (const excuse of [undefined, 'left-to-run', 'unexamined'] as const) {
+      const world: World = { ...worldWith(key), unknown: { state: 'unknown', excuse, wayOn: 'ask the device' } };
+      change?.(world);
+      expect(await answerOf(need, world, kind), excuse).toHaveProperty('state', 'open');
+    }
+  },
+);
 
 test('a receipt of release 0.5 allows no destruction, and says how to renew it', async () => {
   const world = { ...worldWith('aes'), question: { loss: 'key' as const } };
