@@ -115,6 +115,8 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     record.isLoneCertificate && { isLoneCertificate: true },
     rights !== undefined && { rights: sharedText(rights) },
     certificateLabel !== undefined && { certificateLabel },
+    record.pkcs11Name && { pkcs11Name: record.pkcs11Name },
+    record.isMetaObject && { isMetaObject: true },
     record.isOnFixedDevice && { isOnFixedDevice: true },
     record.hmacHash !== undefined && { hmacHash: sharedText(record.hmacHash) },
   );

@@ -278,6 +278,10 @@ export interface KeyRecord {
   readonly isCertificate?: true;
   /** True for an object of the inventory that is a certificate, if no private key takes it along. */
   readonly isLoneCertificate?: true;
+  /** Set if applications know the key through PKCS#11 by another name than its own. See meta-object.ts. */
+  readonly pkcs11Name?: Pkcs11Name;
+  /** True for an object of the inventory that only holds such a name. It counts with its key. */
+  readonly isMetaObject?: true;
   /** True if the devices file says that the device refuses to switch off the uses of its keys. */
   readonly isOnFixedDevice?: true;
   /**
@@ -337,6 +341,15 @@ export interface KeyRef {
   readonly changes?: KeyAttributes;
 }
 
+/** All parts are in hex. A part that is absent is the one that the key itself has. */
+export interface Pkcs11Name {
+  readonly id?: string | undefined;
+  readonly label?: string | undefined;
+  readonly publicLabel?: string | undefined;
+  /** True if the key has such a name, but keyferry cannot read it. */
+  readonly isUnreadable?: true | undefined;
+}
+
 export interface RecordedKey {
   readonly id: string;
   /** Says whether the source key is the one for which the runs have recorded that key. See recognise-key.ts. */
@@ -352,6 +365,8 @@ export interface NewName {
   readonly label?: string | undefined;
   /** In lower-case hex. */
   readonly id?: string | undefined;
+  /** The label of the public key, if it is not that of the private key. */
+  readonly publicLabel?: string | undefined;
   /** Adds the id to the file names of the CSR and the public key, so that those of an earlier successor stay. */
   readonly hasIdInFileNames?: true;
 }

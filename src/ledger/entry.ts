@@ -155,7 +155,7 @@ export interface KeyView extends Versioned {
   readonly kcv: string | null;
   readonly exportable: boolean;
   readonly uses: readonly Usage[];
-  /** True if the object does not count: it is a login, or the certificate of a key. */
+  /** True if the object does not count: it is a login, or the certificate or meta object of a key. */
   readonly isLogin?: true | undefined;
   /** See KeyRecord. */
   readonly isLoneCertificate?: true | undefined;
@@ -171,7 +171,7 @@ export const viewOf = (record: KeyRecord): KeyView => ({
   kcv: record.kcv,
   exportable: record.exportable,
   uses: sharedUses(usesIn(record.attributes)),
-  isLogin: record.isLogin ?? record.isCertificate,
+  isLogin: record.isLogin ?? record.isCertificate ?? record.isMetaObject,
   ...(record.isLoneCertificate && { isLoneCertificate: true }),
   ...(hasFixedUses(record) && { hasFixedUses: true }),
   ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),

@@ -15,6 +15,7 @@ import { ByName } from '../keys/by-name.ts';
 import { fingerprintOf } from '../keys/fingerprint.ts';
 import { formsOfKey, hasName, type Versioned } from '../keys/key-name.ts';
 import { canReadData, carriesMark, type Locator, labelHex, locatorName, pairOf } from '../keys/key-record.ts';
+import { metaTargetOf } from '../keys/meta-object.ts';
 import { isAbout, publishRenames, type Rename, Renames } from '../keys/renames.ts';
 import { addTo, groupBy } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
@@ -470,7 +471,7 @@ export class Ledger {
 
   /** False for keys that nobody has to move: public keys, the temporary keys of runs, and the pairs of handovers. */
   isCounted(key: Locator): boolean {
-    if (key.class === 'public' || this.isTemporary(key)) return false;
+    if (key.class === 'public' || this.isTemporary(key) || this.#namesDestroyedKey(key)) return false;
     return (
       !this.folders.owns(key) || (this.folders.opensBackup(key) && this.devices.get(key.serial)?.isLeaving === true)
     );
@@ -514,7 +515,15 @@ export class Ledger {
       keyClass === 'private' &&
       !exportable &&
       destroyed !== undefined;
-    return isLoneCertificate === true && [...this.keys()].some(hasOwned);
+    return this.#namesDestroyedKey(locator) || (isLoneCertificate === true && [...this.keys()].some(hasOwned));
+  }
+
+  /** True for the meta object of a key that a run has destroyed. It stays on the device, and names nothing any more. */
+  #namesDestroyedKey(object: Locator): boolean {
+    const target = metaTargetOf(object);
+    const isTarget = ({ locator: { serial, id }, destroyed }: KeyEntry): boolean =>
+      destroyed !== undefined && serial === object.serial && Number.parseInt(id, 16) === target?.id;
+    return target !== undefined && [...this.keys()].some(isTarget);
   }
 
   isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {

@@ -282,7 +282,7 @@ async function keyStages(
   if (migration.escrow !== undefined) {
     // A key that has moved already gets its escrow copy now.
     const isMoving = (key: SurveyedKey): boolean =>
-      (key.route === 'nothing' && !key.record.isCertificate) ||
+      (key.route === 'nothing' && !key.record.isCertificate && !key.record.isMetaObject) ||
       (playbookFor(work, key) !== undefined && !isBlocked(key));
     const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
     const locators = moving.map(({ record }) => record.locator);

@@ -2,6 +2,7 @@
 
 import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
+import { applicationName } from '../keys/application-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, shownName } from '../keys/key-record.ts';
 import type { Arrival } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -52,7 +53,9 @@ export function lateCorrections(
     if (isPreparedKey(ledger.find(record), arrival.locator.id)) continue;
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
-    if (listing !== undefined && label !== null && isMisnamed(label, listing, { record, arrival, ledger }))
+    const known = applicationName(record, listing?.newName)?.label;
+    const isKnown = label !== null && known !== undefined && fitsLabel(label, known);
+    if (listing !== undefined && label !== null && !isKnown && isMisnamed(label, listing, { record, arrival, ledger }))
       addTo(namesByDifference, OTHER_LABEL, {
         name: label,
         arrival,

@@ -80,7 +80,7 @@ export class PlanDraft {
       const [fate, why] = ((): readonly [OtherObject['fate'], string] => {
         const asObject = listedName({ ...locator, class: 'public-key' });
         if (record.class === 'public' && (pairs.has(record.id) || objects.has(asObject))) return ['half', reason];
-        if (along.has(record) || record.isLogin || record.isCertificate) return ['half', reason];
+        if (along.has(record) || record.isLogin || record.isCertificate || record.isMetaObject) return ['half', reason];
         if (decision !== undefined) return ['stays', leftBy(decision)];
         if (route === 'nothing' && record.class !== 'public') return ['done', reason];
         if (listed === null || isListed) return ['stays', reason];

@@ -19,8 +19,8 @@ import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey` and `otherHalf`. An
- * earlier release would ignore these fields.
+ * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey`, `otherHalf` and the
+ * names from meta objects. An earlier release would ignore these fields.
  */
 export const PLAN_FORMAT = 4;
 

@@ -286,15 +286,15 @@ function withPartialWork(each: readonly PlanStepLine[], ways: readonly (readonly
 
 /** Returns the oldest format that can hold the plan, so that earlier releases can still run most plans. */
 function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithoutDigest['format'] {
-  if (
-    items.some(
-      ({ source }) =>
-        source.kind === 'key' && (source.preparedKey ?? source.recordedKey ?? source.otherHalf) !== undefined,
-    )
-  )
-    return PLAN_FORMAT;
+  if (items.some(needsNewestFormat)) return PLAN_FORMAT;
   if (items.some(({ source }) => source.kind === 'key' && source.listedUsage !== undefined)) return 3;
   return hasChoices || items.some(hasNewName) ? 2 : 1;
+}
+
+function needsNewestFormat({ source }: PlanItem): boolean {
+  if (source.kind !== 'key') return false;
+  const { preparedKey, recordedKey, otherHalf, record } = source;
+  return (preparedKey ?? recordedKey ?? otherHalf ?? record.pkcs11Name ?? record.isMetaObject) !== undefined;
 }
 
 const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;

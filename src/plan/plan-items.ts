@@ -7,6 +7,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { followRenamedKeys } from '../gate/renamed-keys.ts';
 import { onlyCopy } from '../keys/compact-record.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../keys/key-record.ts';
+import { metaTargetOf } from '../keys/meta-object.ts';
 import { whyUnrecognised } from '../ledger/rename-notes.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../plan-model/causes.ts';
 import type { KeyList, Listing } from '../plan-model/key-list.ts';
@@ -26,6 +27,7 @@ import { reasonsToSkip, type Skip } from './selection/stage-files.ts';
 import { hasGatedStep } from './steps/gated-steps.ts';
 import { withoutMissingInputs } from './steps/missing-inputs.ts';
 import type { PreviewContext } from './steps/step-preview.ts';
+import { withApplicationNames } from './target/application-names.ts';
 import { withoutIdsOfCopies } from './target/ids-of-copies.ts';
 import { unusedColumnNotes, withListedUsages } from './target/listed-usages.ts';
 import { withNamedSuccessors } from './target/named-successors.ts';
@@ -233,6 +235,7 @@ async function keyCandidates(
           ? AMBIGUOUS
           : (isUnclear && record.type !== 'other' && record.reason) || doubtAbout(record),
         ...(skipsCertificates && record.isCertificate && { skip: 'is a certificate, and no key' }),
+        ...(skipsCertificates && metaTargetOf(record.locator) && { skip: 'is a meta object with a name, and no key' }),
       }),
     );
   // The keys are sorted, so those with the same name are neighbours.
@@ -256,7 +259,8 @@ async function keyCandidates(
   if (keepsNames(playbook) && candidates.some(({ source }) => source.kind === 'key' && source.newName !== undefined))
     blocks.push('this playbook cannot give new names; take them out of the list');
   if (over.isObjects) return { candidates, warnings, blocks };
-  const chosen = await withPreparedRows(withListedUsages(candidates, context), context);
+  const rows = withListedUsages(withApplicationNames(candidates, context, pin), context);
+  const chosen = await withPreparedRows(rows, context);
   const named = await withOwnIds(await withNamedSuccessors(chosen, context), context, { present, pin });
   return {
     blocks,

@@ -35,6 +35,8 @@ export const MAPPING_COLUMNS = [
   'same_key',
   'public_key',
   'certificate',
+  'old_pkcs11_label',
+  'old_pkcs11_id',
 ] as const;
 export type Mapping = Readonly<Record<(typeof MAPPING_COLUMNS)[number], string>>;
 
@@ -74,6 +76,9 @@ function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKe
   const { label, class: keyClass, type, locator } = source.record;
   const device = plan.devices.find(({ serial }) => serial === locator.serial);
   const { arn = '', alias = '', request = '', publicKey = '' } = textsOf(index);
+  const { pkcs11Name: other } = source.record;
+  const known =
+    other && !other.isUnreadable ? { label: other.label ?? locator.label, id: other.id ?? locator.id } : undefined;
   const names = {
     label,
     class: keyClass,
@@ -90,6 +95,8 @@ function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKe
     outcome: arrival.sameKey === 'no' ? 'replaced' : outcomeOf(stored),
     owner: listed(source).owner,
     public_key: publicKey,
+    old_pkcs11_label: known === undefined ? '' : (labelText(known.label) ?? known.label),
+    old_pkcs11_id: known?.id ?? '',
   };
   return {
     names,

@@ -46,6 +46,7 @@ import {
 } from './objects/fingerprints.ts';
 import { type HsmObject, kindOf, labelHexOf, locatorOf, recordOf } from './objects/key-model.ts';
 import { locate, refOf } from './objects/locate.ts';
+import { forgetMetaObjects, metaObjectMarker } from './objects/meta-objects.ts';
 import { logProblem } from './objects/request-checks.ts';
 import { LogWatch } from './objects/usage-log.ts';
 import { routesOn } from './objects/wrap-routes.ts';
@@ -97,12 +98,14 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     // Objects that are not keys are included as secret keys of type `other`, because a backup has to contain them too.
     const listed = await hsm.list();
     const marksOf = certificateMarker(hsm);
+    const namesOf = await metaObjectMarker(hsm, listed);
     for (let start = 0; start < listed.length; start += BATCH) {
       const records: KeyRecord[] = [];
       for (const { type, id } of listed.slice(start, start + BATCH)) {
         const info = await hsm.info({ type, id });
         if (info !== null && classes.includes(kindOf(info).class)) {
-          records.push({ ...(await this.#record({ info, isHalf: false }, query)), ...(await marksOf(info)) });
+          const record = await this.#record({ info, isHalf: false }, query);
+          records.push({ ...record, ...(await marksOf(info)), ...(await namesOf(info)) });
         }
       }
       if (records.length > 0) yield records;
@@ -214,6 +217,7 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
   async dropCaches(): Promise<void> {
     forgetKeks(this.#hsm);
     forgetCertificates(this.#hsm);
+    forgetMetaObjects(this.#hsm);
     this.#hsm.salt = null;
     this.#hsm.lastLogEntry = null;
   }

@@ -57,7 +57,9 @@ export async function survey(
   }
   const format = options.format ?? (options.json ? 'json' : 'summary');
   const isOfMigration = format === 'summary' && name === migration?.from && to.every((each) => each === migration.to);
-  const keys = result.keys.flatMap(({ record }) => (record.isLogin || record.isCertificate ? [] : namedKey(record)));
+  const keys = result.keys.flatMap(({ record }) =>
+    record.isLogin || record.isCertificate || record.isMetaObject ? [] : namedKey(record),
+  );
   const standing = isOfMigration ? await findStanding(options, { keys }) : undefined;
   const commands =
     format === 'summary' && standing === undefined ? await surveyCommands(name, result.keys, options) : [];

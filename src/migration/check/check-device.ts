@@ -24,6 +24,7 @@ import { type Answers, statementBehind, type Verdict, warningsIn } from '../../g
 import { compactLocator, onlyCopy } from '../../keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../keys/key-record.ts';
+import { metaTargetOf, UNUSED_META_OBJECT } from '../../keys/meta-object.ts';
 import { contentOfKey } from '../../ledger/content-seals.ts';
 import type { Consent } from '../../ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../ledger/decisions.ts';
@@ -337,8 +338,8 @@ class Check {
     const common = own.filter((method) => others.some((other) => knows(other).includes(method)));
     const fingerprint = { salt: saltBytes(this.#salt), methods: [...new Set([...common, ...own])] };
     const keys: KeyRecord[] = [];
-    const isNeeded = ({ isLogin, isCertificate, locator }: KeyRecord): boolean =>
-      !isLogin && !isCertificate && (ledger.isCounted(locator) || ledger.folders.opensBackup(locator));
+    const isNeeded = ({ isLogin, isCertificate, isMetaObject, locator }: KeyRecord): boolean =>
+      !isLogin && !isCertificate && !isMetaObject && (ledger.isCounted(locator) || ledger.folders.opensBackup(locator));
     for await (const batch of old.device.inventory({ classes: ['secret', 'private'], fingerprint })) {
       for (const record of batch) if (record.isCertificate) this.#certificates.set(fullName(record.locator), record);
       onProgress(keys.push(...batch.filter(isNeeded).map(listedRecord)), null);
@@ -379,6 +380,7 @@ class Check {
   /** The gate sees only that the key has no copy, and a plan knows why. */
   #withBlock(result: CheckResult, record: KeyRecord): CheckResult {
     if (result.finding !== 'only-here') return result;
+    if (metaTargetOf(record.locator) !== undefined) return { ...result, reason: `it ${UNUSED_META_OBJECT}` };
     const { ledger, blocked: planned } = this.#options;
     const blocked =
       planned === undefined ? ledger.find(record)?.objection?.blocked : planned.get(locatorName(record.locator));

@@ -8,6 +8,7 @@ import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../device/adapter.ts';
 import { compareNames } from '../../encoding/wording.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../keys/key-record.ts';
+import { metaTargetOf, UNUSED_META_OBJECT } from '../../keys/meta-object.ts';
 import { hasUnknownUses } from '../../keys/unknown-uses.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { ShippedName } from '../../playbook/shipped.ts';
@@ -84,6 +85,7 @@ export interface SurveyRequest {
 
 /** Returns the stage that gives the key a successor, or undefined if it is exportable or has no use that needs one. */
 export function replacingStage({
+  locator,
   class: keyClass,
   attributes,
   exportable,
@@ -97,7 +99,13 @@ export function replacingStage({
   // A hidden version moves once it is shown.
   const isHeldByDevice = keyClass === 'private' && versions === undefined && versionOf === undefined;
   const isHeldByType = keyClass === 'secret' && decrypt === true && hasRefusedType;
-  if (exportable || isLogin || (extractable === true && !isHeldByDevice && !isHeldByType)) return undefined;
+  if (
+    exportable ||
+    isLogin ||
+    metaTargetOf(locator) !== undefined ||
+    (extractable === true && !isHeldByDevice && !isHeldByType)
+  )
+    return undefined;
   if (keyClass === 'secret') return 'replace';
   return keyClass === 'private' && (sign || decrypt || unwrap || derive) ? 'replace-pairs' : undefined;
 }
@@ -211,6 +219,11 @@ function knownFromRuns(record: KeyRecord, { destinations, ledger }: SurveyReques
   if (record.isLoneCertificate)
     return { route: 'nothing', reason: 'is a certificate without a key, and counts among the other objects' };
   if (record.isCertificate) return { route: 'nothing', reason: 'is the certificate of a key, and counts with it' };
+  // A backup takes the meta objects along.
+  const isDirect = !record.exportable || destinations.every(({ throughFiles }) => throughFiles === undefined);
+  if (isDirect && record.isMetaObject)
+    return { route: 'nothing', reason: 'holds the PKCS#11 name of a key, and counts with it' };
+  if (isDirect && metaTargetOf(record.locator) !== undefined) return { route: 'decide', reason: UNUSED_META_OBJECT };
   if (ledger?.folders.opensBackup(record.locator))
     return { route: 'decide', reason: 'opens a backup, which nobody can restore without this device' };
   if (ledger?.folders.owns(record.locator)) {

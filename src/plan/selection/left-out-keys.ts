@@ -57,6 +57,7 @@ export function leftOutByDefault({ keys, over, playbook, inputs }: KeyChoice): n
       !isChosen &&
       record.class !== 'public' &&
       !record.isLogin &&
+      !record.isMetaObject &&
       isTrue(where, { ...scope, key: keyScope(record, over.from) }),
   ).length;
 }

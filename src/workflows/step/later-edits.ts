@@ -3,9 +3,11 @@
  * function returns the end of a sentence about the item, or null if the run may go on with it.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { fixesUsage } from '../../device/action-spec.ts';
 import { dayOf } from '../../encoding/quantities.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
+import { applicationName } from '../../keys/application-name.ts';
 import { isObjectClass } from '../../keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
@@ -73,6 +75,7 @@ function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Cho
   // A key that has or had a successor keeps the name of that successor, whatever the list says.
   if (item.refutes || item.successor || successor !== undefined) return null;
   const listed = choices.newNameOf(namedKey(record));
+  if (planned !== undefined && isDeepStrictEqual(planned, applicationName(record, listed))) return null;
   const version = record.versionOf === undefined ? '' : record.label.slice(record.versionOf.length);
   const labels = listed?.label === undefined ? [record.label] : [listed.label, listed.label + version];
   const hasId = listed?.id === undefined || record.versionOf !== undefined || listed.id === (planned?.id ?? record.id);

@@ -11,7 +11,7 @@ import { artifact, key } from '../../../device/kit/arguments.ts';
 import { creates } from '../../../device/kit/predictions.ts';
 import { fingerprintOf } from '../../../keys/fingerprint.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
-import { inWords, labelText } from '../../../keys/key-record.ts';
+import { inWords, labelHex, labelText } from '../../../keys/key-record.ts';
 import { isPublicKey, type PublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
 import { object } from '../../../schema/shape.ts';
 import { pkcs11Creation, type Target } from '../objects/creation.ts';
@@ -25,7 +25,7 @@ import { publicUsageFor } from './key-pair.ts';
 
 /**
  * The public key gets the name that it has on the source. If the source has no public object, it gets that of the
- * private key. A new name is for both halves.
+ * private key. A new name is for both halves, unless it has a label for the public key.
  */
 function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; readonly 'public-key'?: PublicKey }) {
   const { type, id, label } = like.locator;
@@ -34,6 +34,8 @@ function targetOf({ like, 'public-key': publicKey }: { readonly like: KeyRef; re
     id: like.newName?.id === undefined ? own.id : id,
     label: like.newName?.label === undefined ? own.label : label,
   };
+  const publicLabel = like.newName?.publicLabel;
+  if (publicLabel !== undefined) name.label = labelHex(publicLabel);
   return { classes: ['public'], type, ...name } as const satisfies Target;
 }
 

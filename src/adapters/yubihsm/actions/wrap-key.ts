@@ -8,6 +8,7 @@ import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanism } from '../../../device/kit/arguments.ts';
 import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
+import { metaTargetOf } from '../../../keys/meta-object.ts';
 import type { WrappedKey } from '../../../keys/wrapped-key.ts';
 import { object, required, withDefault } from '../../../schema/shape.ts';
 import {
@@ -21,7 +22,6 @@ import {
   kindOf,
   labelHexOf,
   objectInWords,
-  shownLabel,
   whyNotExportable,
 } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';
@@ -124,20 +124,11 @@ async function delegationBlocks(hsm: YubiHsm, payload: ObjectInfo, route: WrapRo
   return [block(`${lack}; log in with an authentication key that delegates all capabilities of the key`)];
 }
 
-/**
- * Yubico's PKCS#11 module keeps CKA_ID and CKA_LABEL of a key in an opaque object, if the device has no room for them.
- * The label of this object names its key by sequence, type and id, each in hex. The device counts the sequence itself:
- * it is 0 for the first object with a type and id.
- */
-const META_OBJECT = /^Meta object for 0x([0-9a-f]{2})([0-9a-f]{2})([0-9a-f]{4})$/i;
-
 function lostNameNotes({ info }: HsmObject): readonly Finding[] {
-  const [, sequence = '00', type = '', id = ''] = META_OBJECT.exec(shownLabel(labelHexOf(info)) ?? '') ?? [];
-  const number = Number.parseInt(sequence, 16);
-  if (number === 0) return [];
-  const key = objectName({ type: Number.parseInt(type, 16), id: Number.parseInt(id, 16) });
+  const target = metaTargetOf({ type: kindOf(info).type, label: labelHexOf(info) });
+  if (target === undefined || target.sequence === 0) return [];
   const reason =
-    `holds the PKCS#11 id or label of ${key}, which counts only while that key has the sequence ${number}; ` +
+    `holds the PKCS#11 id or label of ${objectName(target)}, which counts only while that key has the sequence ${target.sequence}; ` +
     'on a new device the key gets the sequence 0, so set CKA_ID and CKA_LABEL there again after the restore';
   return [note(reason)];
 }

@@ -19,7 +19,7 @@ import type { Certificate, Certificates } from '../../../formats/certificates/ce
 import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
 import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
 import { addTo, groupBy } from '../../../lists-by-key.ts';
-import { getOpaque, type ObjectFilter, unpackedCertificate } from '../commands/objects.ts';
+import { getOpaque, unpackedCertificate } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { idHex } from '../wire/object-names.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
@@ -27,6 +27,7 @@ import { isNamed, type YubiHsm } from '../yubihsm.ts';
 import { spkiOf } from './fingerprints.ts';
 import { type HsmObject, kindOf, labelHexOf, objectInWords, whyNotExportable } from './key-model.ts';
 import { locate } from './locate.ts';
+import { Readings } from './readings.ts';
 import { sessionLacks } from './request-checks.ts';
 import { rightsText } from './rights.ts';
 
@@ -71,40 +72,6 @@ async function readKey(hsm: YubiHsm, info: ObjectInfo): Promise<Key> {
   const isKnownKind = kindOf(info).bits > 0;
   const spki = isKnownKind ? await spkiOf(hsm, key) : null;
   return { id: idHex(info.id), label: labelHexOf(info), spki, isExportable: whyNotExportable(key) === null };
-}
-
-/**
- * Reads each object only once, because every key asks about all of them. The list is always new, and it shows by the
- * sequence of an object that somebody has written that object again.
- */
-class Readings<Content> {
-  readonly #known = new WeakMap<YubiHsm, Map<string, Promise<Content | null>>>();
-  readonly #filter: ObjectFilter;
-  readonly #read: (hsm: YubiHsm, info: ObjectInfo) => Promise<Content | null>;
-
-  constructor(filter: ObjectFilter, read: (hsm: YubiHsm, info: ObjectInfo) => Promise<Content | null>) {
-    this.#filter = filter;
-    this.#read = read;
-  }
-
-  async all(hsm: YubiHsm): Promise<readonly Content[]> {
-    const known = this.#known.get(hsm) ?? new Map<string, Promise<Content | null>>();
-    this.#known.set(hsm, known);
-    const all: Content[] = [];
-    for (const listed of await hsm.list(this.#filter)) {
-      const name = `${listed.id}/${listed.sequence}`;
-      const reading = known.get(name) ?? hsm.info(listed).then((info) => info && this.#read(hsm, info));
-      known.set(name, reading);
-      reading.catch(() => known.delete(name));
-      const content = await reading;
-      if (content !== null) all.push(content);
-    }
-    return all;
-  }
-
-  forget(hsm: YubiHsm): void {
-    this.#known.delete(hsm);
-  }
 }
 
 const CERTIFICATES = new Readings({ type: OBJECT_TYPE.opaque, algorithm: X509 }, readCertificate);

@@ -17,7 +17,7 @@ import {
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
 import { impossibleUses } from '../../../../keys/idle-uses.ts';
-import { CURVES, inWords, keyAttributes, type Usage, usageOf, usesIn } from '../../../../keys/key-record.ts';
+import { CURVES, inWords, keyAttributes, labelHex, type Usage, usageOf, usesIn } from '../../../../keys/key-record.ts';
 import { spkiSha256 } from '../../../../keys/public-key.ts';
 import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
 import {
@@ -66,8 +66,10 @@ function successorOf(token: Token, args: Args): NewPair | string {
   const known = CURVES.find((name) => name === curve);
   const kind = type === 'rsa' ? rsaKind(bits) : curve === 'Ed25519' ? ED25519_KIND : known && ecKind(known);
   if (kind === undefined) return `is on ${curve}, on which keyferry generates no keys on PKCS#11 devices`;
-  // A new label is for both halves.
-  const publicLabel = args.like.newName?.label === undefined ? args.like.otherHalf?.label : undefined;
+  // A new label is for both halves, unless the new name has one for the public key.
+  const { newName = {}, otherHalf } = args.like;
+  const kept = newName.label === undefined ? otherHalf?.label : undefined;
+  const publicLabel = newName.publicLabel === undefined ? kept : labelHex(newName.publicLabel);
   return {
     kind,
     label,

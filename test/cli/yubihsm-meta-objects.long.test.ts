@@ -1,0 +1,98 @@
+/** Keys that were made through Yubico's PKCS#11 module keep the names by which applications know them. */
+import { expect, test } from 'vitest';
+import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
+import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
+import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { aSigner, asAdministrator, WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
+import type { DeviceClient } from '../support/yubihsm/yubihsm-device-client.ts';
+
+const LONG_ID = '00112233445566778899aabbccddeeff';
+
+/** `items` are the id, the label, the id of the public key and its label. */
+function putMetaObject(
+  client: DeviceClient,
+  id: number,
+  sequence: number,
+  items: readonly Uint8Array[],
+): Promise<number> {
+  const head = new ByteWriter().u8(OBJECT_TYPE['asymmetric-key']).u16(id).u8(sequence).toBytes();
+  const content = new ByteWriter().bytes(Buffer.from('MDB1')).bytes(head);
+  for (const [at, value] of items.entries())
+    content
+      .u8(at + 1)
+      .u16(value.length)
+      .bytes(value);
+  const label = `Meta object for 0x0${sequence}03${id.toString(16).padStart(4, '0')}`;
+  const header = { id: 0x700 + id, label, algorithm: 'opaque-data', can: ['exportable-under-wrap'] } as const;
+  return client.create('put-opaque', header, content.toBytes());
+}
+
+const named = (id: string, label: string, publicLabel: string): readonly Uint8Array[] => [
+  Buffer.from(id, 'hex'),
+  Buffer.from(label),
+  Buffer.from(id, 'hex'),
+  Buffer.from(publicLabel),
+];
+
+async function namesOnTarget(fixture: MigrationFixture): Promise<readonly string[]> {
+  const { keys } = await fixture.json<{ keys: Record<string, string>[] }>(0, 'keys', 'target');
+  return keys.map((key) => `${key.class} ${key.label} ${key.id}`).sort();
+}
+
+const newFixture = (): MigrationFixture =>
+  new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
+
+test('copies and successors get the names in the meta objects, which need no decision', async () => {
+  const fixture = newFixture();
+  await asAdministrator(fixture, async (client) => {
+    await client.create(...aSigner('tmp-1', 1));
+    await client.create(...aSigner('tmp-2', 2, false));
+    await putMetaObject(client, 1, 0, named(LONG_ID, 'release', 'release-public'));
+    await putMetaObject(client, 2, 0, named('0a0b0c', 'root', 'root-public'));
+  });
+  fixture.describe(`${trusting('tmp-2')}\n${WITHOUT_SWITCH_OFF}\n  without_csr: true\n  wrapping_bits: 2048`);
+  expect((await fixture.keyferry('migrate', '--dry-run')).stdout.replaceAll(/\s+/g, ' ')).toContain(
+    `applications know it through PKCS#11 as "release" with id ${LONG_ID}, and it gets that name on target`,
+  );
+  await fixture.migrate(0, '--cut-over');
+  const names = [
+    `private release ${LONG_ID}`,
+    'private root 0a0b0c',
+    `public release-public ${LONG_ID}`,
+    'public root-public 0a0b0c',
+  ];
+  expect(await namesOnTarget(fixture)).toEqual(names);
+  const { keys } = await fixture.json<{ keys: object[] }>(0, 'report', '--all', '--format', 'mapping');
+  expect(keys).toContainEqual(
+    expect.objectContaining({
+      label: 'tmp-1',
+      old_pkcs11_label: 'release',
+      old_pkcs11_id: LONG_ID,
+      new_label: 'release',
+    }),
+  );
+  expect((await fixture.migrate(0)).runs).toEqual([]);
+  await fixture.json(0, 'verify', '--all');
+  expect(await namesOnTarget(fixture)).toEqual(names);
+});
+
+test('a meta object of an earlier key, and one that is damaged, stop no move', async () => {
+  const fixture = newFixture();
+  await asAdministrator(fixture, async (client) => {
+    await client.create(...aSigner('first', 1));
+    await putMetaObject(client, 1, 0, named(LONG_ID, 'first-name', 'first-name'));
+    await client.remove('asymmetric-key', 1);
+    await client.create(...aSigner('second', 1));
+    await client.create(...aSigner('third', 2));
+    await putMetaObject(client, 2, 0, [...named(LONG_ID, 'third-name', 'third-name'), Buffer.from('unknown tag')]);
+  });
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  const { code, stdout, stderr } = await fixture.keyferry('migrate', '--yes');
+  const screen = `${stdout}${stderr}`.replaceAll(/\s+/g, ' ');
+  expect(screen).toContain('(third): has a meta object that keyferry cannot read');
+  expect((await fixture.keyferry('check', '--json')).stdout).toContain(
+    'but it fits no present key, or keyferry cannot read it',
+  );
+  expect([code, screen.includes('Blocked')]).toEqual([4, false]);
+  expect(await fixture.labels('target')).toEqual(['second', 'third']);
+});
