@@ -13,6 +13,7 @@ import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, r
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
 import { type LatestItem, LatestItems } from './latest-items.ts';
 import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
+import { copiesUnderOtherLabels, renamesIn, withPresentName } from './present-names.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
@@ -24,6 +25,7 @@ export class AllRuns {
   readonly unreadable: string[] = [];
   readonly #mapped = new Map<string, MappedKey>();
   readonly #isMapping: boolean;
+  #rolledBackAt = 0;
 
   /**
    * `isMapping`: collects only the old and new place of each key, and no states. With 100,000 keys, the states would
@@ -46,12 +48,28 @@ export class AllRuns {
     await this.exposures.add(record);
   }
 
+  /** Call this after all runs are added. */
+  async addPresentNames(home: string): Promise<void> {
+    const renames = await renamesIn(home);
+    if (renames.all.length > 0)
+      for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
+
+    const devices = this.records.flatMap(({ plan }) => plan.devices);
+    for await (const key of copiesUnderOtherLabels(home, devices, this.#rolledBackAt)) {
+      // A run has the row of a renamed old key under its former name.
+      const isRenamed = renames.formerNames(key.old.locator).length > 0;
+      if (!isRenamed && !this.#mapped.has(identityOf(key))) this.#mapped.set(identityOf(key), key);
+    }
+  }
+
   async #addMapped(record: RunRecord): Promise<void> {
+    if (record.isRollback)
+      for await (const { at } of record.items(['rolled-back']))
+        this.#rolledBackAt = Math.max(this.#rolledBackAt, at ?? 0);
     // Applications must not be pointed to the escrow device.
     if (isEscrow(record.plan)) return;
     for await (const key of mappedKeysOf(record)) {
-      const { old_device, old_id, label, class: keyClass, type, new_device } = key.names;
-      const identity = JSON.stringify([old_device, old_id, label, keyClass, type, new_device]);
+      const identity = identityOf(key);
       const earlier = this.#mapped.get(identity);
       // The run that brought the key there knows its alias and its CSR. A later run that only found it does not.
       if (earlier === undefined || !key.isFound || isOtherSuccessor(key.arrival, earlier.arrival))
@@ -63,6 +81,9 @@ export class AllRuns {
     for (const key of this.#mapped.values()) yield mappingOf(key, this.successorFiles);
   }
 }
+
+const identityOf = ({ names }: MappedKey): string =>
+  JSON.stringify([names.old_device, names.old_id, names.label, names.class, names.type, names.new_device]);
 
 /** The state `migrated` means only that a run has done its work on an item. This says what that work was. */
 export const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);

@@ -53,6 +53,8 @@ export interface MappedKey {
   readonly arrival: KeyArrival;
   /** True if the target had the key or its successor before the run. */
   readonly isFound: boolean;
+  /** When the key had this name, in milliseconds since the epoch. */
+  readonly at: number;
 }
 
 export const mappingsOf = (record: RunRecord): Mappings => ({ runs: [record.run], keys: rowsOf(record) });
@@ -69,7 +71,7 @@ export async function* mappedKeysOf(record: RunRecord): AsyncIterable<MappedKey>
   }
 }
 
-function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKey | null {
+function mappedKeyOf({ plan, textsOf, startedAt }: RunRecord, stored: StoredItem): MappedKey | null {
   const { source, index } = stored.item;
   const arrival = arrivalOf(stored, plan);
   if (source.kind !== 'key' || arrival === null) return null;
@@ -103,6 +105,7 @@ function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKe
     old: { device, locator: compactLocator(locator) },
     arrival: { device: arrival.device, locator: compactLocator(arrival.locator), sameKey: arrival.sameKey },
     isFound: isAlreadyThere(stored),
+    at: startedAt,
   };
 }
 

@@ -1,9 +1,14 @@
 /** A name that has found one key on the old device must find its copy or successor on the new one. */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { stateOf } from '../gate/two-sites.ts';
+import { inHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 
 const threeTokens = (): MigrationFixture =>
   new MigrationFixture(['source', 'other', 'target'].map((name) => simulated(name, 'pkcs11')).join(''));
@@ -142,4 +147,33 @@ test('check names an alias that has been moved to another key, but not one that 
   await fixture.json(0, 'check', '-i', 'allow_lost=name');
   await run(`{ do: target.delete-alias, with: { ${moving} } }`);
   await fixture.json(0, 'check');
+});
+
+test('the verdict, the mapping and the text for approvers have the present label of a copy', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('archive-', 2);
+  fixture.describe(STATED);
+  const relabel = (from: string, to: string) =>
+    inHsm(stateOf(fixture, 'target'), async ({ module, session }) => {
+      const [handle = 0n] = await module.findObjects(session, template({ LABEL: from }));
+      await module.C_SetAttributeValue(session, handle, template({ LABEL: to }));
+    });
+  const mapping = () => screenOf(fixture, 'report', '--all', '--format', 'mapping');
+  // Another tool has made the first copy.
+  await fixture.json(0, 'run', 'to-hsm', '-i', `prefix=${OLD_KEY}`, '--yes', '--home', 'other-tool');
+  await relabel(OLD_KEY, 'cloned');
+  expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
+  await relabel('archive-0002', 'shop');
+
+  const labels = /archive-0001 is "cloned", archive-0002 is "shop"/;
+  expect(await screenOf(fixture, 'check')).toMatch(labels);
+  expect(await mapping()).toMatch(/archive-0002,[^ ]*,shop,.*archive-0001,[^ ]*,cloned,/);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request', '--out', '.');
+  expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8').replace(/\s+/g, ' ')).toMatch(labels);
+  await fixture.sign();
+  await fixture.retire(0, 3);
+  await fixture.json(0, 'check');
+  expect(await mapping()).toMatch(/archive-0002,[^ ]*,shop,/);
 });

@@ -43,6 +43,7 @@ import { namedKey } from '../../plan-model/key-list.ts';
 import { refOn, saltBytes } from '../../proof/material.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
 import { type CallClock, systemClock } from '../../workflows/clock.ts';
+import { renamedCopies } from './renamed-copies.ts';
 
 export interface CheckOptions {
   readonly old: BoundDevice;
@@ -178,6 +179,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     adapter: description.adapter,
     serial: description.serial,
   });
+  await ledger.follow(renamedCopies(objects, ledger, others));
   notes.push(...renameNotes(ledger, [old, ...others].map(named)));
   const simulated = [old, ...others].flatMap(({ settings, description }) =>
     description.trust === 'simulated' ? [settings.name] : [],

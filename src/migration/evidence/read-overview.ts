@@ -54,5 +54,6 @@ export async function allRunsIn(home: string, isMapping = false): Promise<AllRun
   await findRun(home);
   const all = new AllRuns(isMapping);
   all.unreadable.push(...unreadableRuns(await forEachRun(home, (record) => all.add(record))));
+  if (isMapping) await all.addPresentNames(home);
   return all;
 }
