@@ -49,13 +49,9 @@ export function whyUnrecognised(ledger: Ledger, key: Locator): string | null {
   if (entry === undefined) return null;
   const { locator } = entry;
   const runs = switchingRuns(entry.decryption, entry.encryption);
-  const isElsewhere = locator.serial !== key.serial;
-  const ways = [
-    ...(isElsewhere ? [] : ['give it that name again']),
-    runs.length === 0 || isElsewhere
-      ? 'switch its uses on again with the tool of its device, and check again'
-      : `let it give its proof with: ${rollbacksOf(runs)}`,
-  ];
-  const which = isElsewhere ? ` of the device with the serial number ${locator.serial}` : ', renamed';
-  return `it may be the ${inWords(locator)}${which}, but it cannot prove that; if it is another key, give it a label and an id that the recorded key did not have; otherwise ${ways.join(', or ')}`;
+  const byHand = 'switch its uses on again with the tool of its device';
+  if (locator.serial !== key.serial)
+    return `it may be the ${inWords(locator)} of the device with the serial number ${locator.serial}, but it cannot prove that; if this is a restored device, ${byHand}; otherwise give the device a name of its own in the devices file`;
+  const proof = runs.length === 0 ? byHand : `let it give its proof with: ${rollbacksOf(runs)}`;
+  return `it may be the ${inWords(locator)} under a new name, but it cannot prove that; if it is another key, give it a label and an id that the recorded key did not have; otherwise give it its former name, or ${proof}`;
 }

@@ -1,0 +1,122 @@
+/** Somebody renames keys during a migration, or restores a device under another serial number. */
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
+import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
+
+const IV = Buffer.alloc(16, 7);
+const LINES = `keys: keys.csv
+data: files.csv
+inputs: { elsewhere: "only the listed file, says Ada", without_csr: true }
+trust: [{ keys: [inbox], statement: "all verifiers have the new key, says Ada" }]`;
+const FIXED = { attributes: { EXTRACTABLE: false } };
+
+type Token = Parameters<Parameters<typeof onToken>[2]>[0];
+
+function labelled({ module, session }: Token, label: string): readonly bigint[] {
+  return module.findObjects(session, template({ LABEL: label }));
+}
+
+async function rename(
+  fixture: MigrationFixture,
+  device: string,
+  changes: Record<string, Parameters<typeof template>[0]>,
+) {
+  await onToken(fixture, device, async (token) => {
+    for (const [label, name] of Object.entries(changes))
+      for (const handle of labelled(token, label))
+        await token.module.C_SetAttributeValue(token.session, handle, template(name));
+  });
+}
+
+function restore({ dir }: MigrationFixture, device: string): void {
+  const folder = join(dir, 'simulated', device);
+  const former = readFileSync(join(folder, 'serial'), 'utf8').trim();
+  const serial = `${former.slice(0, -1)}${former.endsWith('0') ? '1' : '0'}`;
+  writeFileSync(join(folder, 'serial'), `${serial}\n`);
+  for (const name of readdirSync(folder).filter((each) => each.includes(former)))
+    renameSync(join(folder, name), join(folder, name.replace(former, serial)));
+}
+
+/** The file of `orders` is converted, and waits for its cut-over. */
+const converted = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'orders', FIXED);
+  await generateSecret(fixture, 'mail');
+  await onToken(fixture, 'source', async (token) => {
+    const { module, session } = token;
+    const secret = { SENSITIVE: true, EXTRACTABLE: false, SIGN: true, DECRYPT: true, UNWRAP: false };
+    const common = { TOKEN: true, ID: 'pair' };
+    await makeRsa(token, { ...common, LABEL: 'inbox-public', ENCRYPT: true }, { ...common, ...secret, LABEL: 'inbox' });
+    const mechanism = { type: CKM.AES_CBC_PAD, parameter: { kind: 'bytes', value: IV } } as const;
+    const [key = 0n] = labelled(token, 'orders');
+    fixture.write('a.enc', await module.encrypt(session, mechanism, key, Buffer.from('an order\n'.repeat(200))));
+  });
+  fixture.write('files.csv', `path,key,algorithm,iv\na.enc,orders,aes-cbc,${IV.toString('hex')}\n`);
+  fixture.write('keys.csv', 'label\norders\nmail\ninbox\n');
+  fixture.describe(LINES);
+  await fixture.migrate(4, '--allow-plaintext');
+  return fixture;
+});
+
+const check = async (fixture: MigrationFixture): Promise<string> => (await fixture.keyferry('check')).stdout;
+
+test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
+  [
+    'the old keys are renamed',
+    (fixture) =>
+      rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' }, inbox: { LABEL: 'c', ID: 'c' } }),
+    '3 renamed keys on source',
+  ],
+  [
+    'the successors are renamed',
+    (fixture) => rename(fixture, 'target', { orders: { LABEL: 'a', ID: 'a' }, inbox: { LABEL: 'c' } }),
+    '2 renamed keys on target',
+  ],
+  ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
+  ['the new device is restored', (fixture) => restore(fixture, 'target'), '2 keys on target that it had recorded'],
+])('the migration goes on after %s', async (_, accident, note) => {
+  const fixture = await converted();
+  await accident(fixture);
+  const before = await fixture.labels('target');
+  expect(await check(fixture)).toContain('its result is not in its place yet');
+
+  expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ 'cut-over': 1 });
+  expect(await fixture.labels('target')).toEqual(before);
+  expect(await check(fixture)).toContain(note);
+  await fixture.retire(0, 1);
+  expect(await fixture.labels('source', 'key.sign || key.encrypt')).toEqual([]);
+});
+
+test('a key that cannot prove its new name stays, until a rollback lets it give its proof', async () => {
+  const fixture = await converted();
+  await fixture.migrate(0, '--cut-over');
+  const runs = [await fixture.retire(0, 1), await fixture.retire(0, 2)].map((step) => step.runs[0]?.run ?? '');
+  await rename(fixture, 'source', { orders: { LABEL: 'retired' } });
+  await onToken(fixture, 'target', (token) => expect(labelled(token, 'inbox-public')).toHaveLength(1));
+
+  const { stdout } = await fixture.keyferry('migrate', '--yes');
+  expect(stdout).toContain('it may be the secret key "orders"');
+  expect(stdout).toContain(`keyferry rollback ${runs[1]}`);
+  expect(await fixture.labels('target')).toEqual(['inbox', 'mail', 'orders']);
+
+  for (const run of runs.toReversed()) await fixture.json(0, 'rollback', run, '--yes');
+  expect(await check(fixture)).toContain('source can go');
+});
+
+test('after a rotation by label, the file stays with the renamed key, and the new key inherits nothing', async () => {
+  const fixture = await converted();
+  await rename(fixture, 'source', { orders: { LABEL: 'orders-2024' } });
+  await generateSecret(fixture, 'orders', FIXED);
+  fixture.write('keys.csv', 'label\norders\norders-2024\nmail\ninbox\n');
+  const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext', '--cut-over');
+  expect(stdout).toContain('by the successor of the secret key "orders-2024"');
+  expect(stdout).toContain('still needed for 1 of');
+
+  fixture.write('keys.csv', 'label,new-label,new-id\norders,orders-2025,25\norders-2024,,\nmail,,\ninbox,,\n');
+  expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ replace: 1 });
+});
