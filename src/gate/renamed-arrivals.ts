@@ -40,10 +40,9 @@ export async function renamedArrivals(
     const arrivalOf = (key: KeyRecord): Arrival | undefined => {
       const arrivals = ledger.find(key)?.arrivals.filter(({ state }) => state !== 'deleted') ?? [];
       const [arrival] = serials.flatMap((serial) => arrivals.filter(({ locator }) => locator.serial === serial));
-      // The gate finds a copy by its material. Only the records of listed files need its name.
-      const isNeeded =
-        arrival?.kind === 'successor' || (ledger.namesFiles && arrival && ledger.filesOf(key).length > 0);
-      return isNeeded ? arrival : undefined;
+      if (arrival?.kind !== 'copy' || arrival.locator.serial !== serials[0]) return arrival;
+      // A check finds a renamed copy by its material. Only the records of listed files need its name before that.
+      return ledger.namesFiles && ledger.filesOf(key).length > 0 ? arrival : undefined;
     };
     await inParallel(keys.filter(arrivalOf), keysAtOnce([holder]), async (key) => {
       const arrival = arrivalOf(key);

@@ -205,19 +205,26 @@ export class Ledger {
     for (const renames of groupBy(due, ({ at }) => at).values()) this.#renameAtOnce(renames);
   }
 
-  /** Call this after all facts are added, and after a search for renamed keys. */
   publishRenames(): void {
+    publishRenames(this.renames, this.#deviceNames.keys());
+  }
+
+  /** Call this once, after all facts are added. */
+  finishRenames(): void {
     const { renames } = this;
+    const { doubted } = renames;
     // The entries also have keys that are gone, so only the newest list of each device counts.
     for (const { locator, destroyed, seenAt } of renames.serials.size === 0 ? [] : this.keys()) {
       const listedAt = this.devices.get(locator.serial)?.listed?.at ?? seenAt;
-      if (destroyed === undefined && seenAt >= listedAt && listedAt >= renames.newestAt) renames.notePresent(locator);
+      const isListed = destroyed === undefined && seenAt >= listedAt && listedAt >= renames.newestAt;
+      if (isListed && !doubted.has(locatorName(locator))) renames.notePresent(locator);
     }
-    publishRenames(renames, this.#deviceNames.keys());
+    this.#forgetRestoredDevices();
+    this.publishRenames();
   }
 
   /** A device whose keys have all come back under another serial number is no old device of its own any more. */
-  forgetRestoredDevices(): void {
+  #forgetRestoredDevices(): void {
     const former = new Set<string>();
     for (const [serial, earlier] of this.#restorations)
       if (this.devices.get(serial)?.isLeaving === true) for (const each of earlier) former.add(each);

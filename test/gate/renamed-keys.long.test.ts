@@ -78,7 +78,7 @@ test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
     '2 renamed keys on target',
   ],
   ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
-  ['the new device is restored', (fixture) => restore(fixture, 'target'), '2 keys on target that it had recorded'],
+  ['the new device is restored', (fixture) => restore(fixture, 'target'), '3 keys on target that it had recorded'],
 ])('the migration goes on after %s', async (_, accident, note) => {
   const fixture = await converted();
   await accident(fixture);

@@ -27,7 +27,7 @@ import { recordWorking, workingAgainNote, worksAgain } from '../../ledger/workin
 import { type MakePlanOptions, makePlan } from '../../plan/make-plan.ts';
 import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/retirement/replaced-signers.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
-import { recordedSuccessor } from '../../plan/target/namesakes.ts';
+import { isGeneratedAgain, recordedSuccessor } from '../../plan/target/namesakes.ts';
 import { ownIdOf } from '../../plan/target/successor-ids.ts';
 import { hasCause } from '../../plan-model/causes.ts';
 import { listedRecord } from '../../plan-model/digest.ts';
@@ -281,7 +281,7 @@ async function successorsOn(
   const devices = new Map([source, target].map((bound) => [bound.role, bound]));
   const gate = new Gate({ ledger, devices, salt: randomBytes(16).toString('hex'), now: Date.now });
   const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: ShippedName): Promise<Successor> => {
-    const key = await recordedSuccessor(ledger, old, target);
+    const key = (await isGeneratedAgain(ledger, old, source)) ? null : await recordedSuccessor(ledger, old, target);
     if (key !== null) return await certification(target, key, certificates.has(locatorName(old.locator)));
     if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))
       return (await gate.findCopy(source.role, old)) === null ? { state: 'taken', by } : { state: 'copied' };

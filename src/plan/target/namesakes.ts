@@ -11,7 +11,7 @@ import { hasName } from '../../keys/key-name.ts';
 import { inWords, isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
-import { refOn } from '../../proof/material.ts';
+import { oldKeyHas, refOn } from '../../proof/material.ts';
 
 /** Returns the successor that a run has recorded for the key, if this device still has it. */
 export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: BoundDevice): Promise<KeyRef | null> {
@@ -23,6 +23,16 @@ export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: 
   if (recorded.state === 'lost' && recorded.locator.fingerprint === null) return null;
   if ((await whyLost(holder, recorded)) !== null) return null;
   return refOn(holder, { ...recorded.locator, fingerprint: null });
+}
+
+/**
+ * True if the recorded successor belongs to an earlier key with this name. The ledger cannot see that for a key without
+ * a check value. The device is asked only after a check has refused the successor.
+ */
+export async function isGeneratedAgain(ledger: Ledger, old: KeyRecord, source: BoundDevice): Promise<boolean> {
+  const successor = ledger.find(old)?.successor;
+  if (successor?.state !== 'lost' || successor.source === null || old.versions !== undefined) return false;
+  return (await oldKeyHas(source, old.locator, { fingerprint: successor.source, salt: successor.by.salt })) === false;
 }
 
 /** The secret or private key that a preview has found under the name of the successor. */
@@ -58,18 +68,19 @@ export interface NamesakeVerdict {
 export async function judgeNamesake(question: NamesakeQuestion): Promise<NamesakeVerdict> {
   const { old, holder, finding, gate, playbook } = question;
   const { name } = holder.settings;
-  const recorded = gate && (await recordedSuccessor(gate.ledger, old, holder));
+  const source = [...question.devices.values()].find(({ description }) => description.serial === old.locator.serial);
+  const isAnotherKey = gate !== undefined && source !== undefined && (await isGeneratedAgain(gate.ledger, old, source));
+  const recorded = gate && !isAnotherKey && (await recordedSuccessor(gate.ledger, old, holder));
   const { id = '', label = '' } = namesakeIn(finding)?.locator ?? {};
   const own = { kind: 'own', reason: finding.reason } as const;
   const { namedSuccessor } = question;
   if (namedSuccessor !== undefined && !hasName({ id, label }, namedSuccessor))
     return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
   if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
-  const isOfEarlierKey = gate?.ledger
-    .everNamed(old.locator)
-    .some(
-      (entry) => entry.isOther(old) && entry.successor?.locator.id === id && entry.successor.locator.label === label,
-    );
+  const earlier = gate?.ledger.everNamed(old.locator).filter((entry) => isAnotherKey || entry.isOther(old)) ?? [];
+  const isOfEarlierKey = earlier.some(
+    ({ successor }) => successor?.locator.id === id && successor.locator.label === label,
+  );
   const which = isOfEarlierKey
     ? 'the successor of an earlier key with its name'
     : 'a key that no run in this state directory has generated';

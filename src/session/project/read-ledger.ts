@@ -73,8 +73,7 @@ export async function knownRuns(
     for (const error of await unknownFiles(folder)) noteUnreadable(error);
   for (const record of await storedRecords(home, ledger, noteUnreadable))
     await addRecord(ledger, record).catch(noteUnreadable);
-  ledger.forgetRestoredDevices();
-  ledger.publishRenames();
+  ledger.finishRenames();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable, wavesOfRuns };
 }
