@@ -326,6 +326,8 @@ export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
    * it in a list that it has read a moment ago. A search for each of many thousand objects would never end.
    */
   readonly wasAnswered?: true;
+  /** With `wasAnswered`: the outputs of that answer, as the journal has them. */
+  readonly answer?: Outputs;
 }
 
 /**

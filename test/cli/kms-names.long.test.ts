@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
 import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
-import { aSigner, asAdministrator } from '../support/yubihsm/working-keys.ts';
+import { work } from '../support/migration/migration-fixture.ts';
+import { aSigner, asAdministrator, UNUSED } from '../support/yubihsm/working-keys.ts';
 
 const SIGNING = { KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' };
 const ESCROW = 'escrow: spare';
@@ -29,8 +30,9 @@ test('prepared keys get their material, and nothing else about them changes', as
 
   const { stdout } = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
   expect(stdout).toContain('never deletes or empties the prepared key');
-  fixture.list(null, ESCROW);
+  fixture.list(null, `${ESCROW}\nwithout-switch-off: true`);
   expect((await fixture.migrate(0)).runs).toEqual([]);
+  expect(work(await fixture.retire(0, 2, '-i', `unused=${UNUSED}`))).toEqual({ 'retire-2': 2 });
   expect([await stateOf(kms, disk), await stateOf(kms, seal), await keyCount(kms)]).toEqual(['Enabled', 'Enabled', 2]);
   expect(await kms.ask('ListAliases')).toEqual(aliases);
   expect(await kms.ask('ListResourceTags', { KeyId: disk })).toMatchObject({ Tags: [] });
@@ -84,11 +86,13 @@ test('a taken alias blocks an AES key until it gets another name, and a later km
   expect(await keyCount(kms)).toBe(1);
   expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
   fixture.list('label,new-label\ndisk,disk-b', ESCROW);
-  await fixture.migrate(0, '--allow-plaintext');
+  const { runs } = await fixture.migrate(0, '--allow-plaintext');
   const { KeyId } = await kms.describe('disk-b');
 
   const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
   await kms.ask('UntagResource', { KeyId, TagKeys });
+  const rollback = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
+  expect(`${rollback.stdout}${rollback.stderr}`.replaceAll(/\s+/g, ' ')).toContain('has lost the tag keyferry:attempt');
   expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
 
   const prepared = await kms.prepare('alias/app/disk');

@@ -130,10 +130,7 @@ export function judgeCopy(metadata: KeyMetadata, hasAlias: boolean): EarlierCopy
   }
   if (state !== 'PendingImport') return { state: state === 'Creating' ? 'empty' : 'usable', metadata, hasAlias };
   if (!wasFilled) return { state: 'empty', metadata, hasAlias };
-  return retired(
-    'has lost its material, which expired or was deleted',
-    'Give it back with the playbook kms-reimport, which finds the key by its alias',
-  );
+  return retired('has lost its material, which expired or was deleted', 'Give it back with the playbook kms-reimport');
 }
 
 /**

@@ -4,7 +4,6 @@
  */
 
 import type { Fact } from '../../device/action-spec.ts';
-import { fixesUsage } from '../../device/action-spec.ts';
 import { FILES } from '../../device/built-in/built-ins.ts';
 import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { KeyQuestion } from '../../gate/questions.ts';
@@ -74,7 +73,7 @@ export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
   hasGatedStep(playbook) ||
   provingService(playbook.each) !== undefined ||
-  fixesUsage(playbook.each) ||
+  playbook.each.some(({ spec }) => spec.followsTies === true) ||
   stepsOf(playbook).some(
     ({ spec }) => spec.asksRuns === true || spec.establishes === 'result' || spec.establishes === 'result-in-place',
   );

@@ -4,6 +4,7 @@
  */
 import { fixesUsage } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
+import { conventionsOf } from '../../device/conventions.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { isKeyRef, type KeyRecord, type KeyRef, locatorName, type RecordedKey } from '../../keys/key-record.ts';
 import { type Recognition, recogniseKey } from '../../keys/recognise-key.ts';
@@ -18,26 +19,52 @@ type Ties = Pick<KeyRef, 'preparedKey' | 'recordedKey'>;
 
 /** Call it before the steps are previewed. */
 export async function tieToServiceKeys(drafts: readonly Draft[], context: PreviewContext): Promise<void> {
-  const { playbook, devices, gate } = context;
-  const step = playbook.each.find(({ spec }) => spec.followsTies === true);
-  const [source, target] = [playbook.over?.kind === 'keys' ? playbook.over.from : '', step?.target ?? ''].map((role) =>
-    devices.get(role),
-  );
-  if (source === undefined || target === undefined || source === target) return;
-  const isGenerating = playbook.each.some(({ spec }) => spec.establishes === 'successor');
+  const { playbook, devices } = context;
+  const step = playbook.each.find(({ spec }) => spec.followsTies === true || spec.claimsCopy === true);
+  const source = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
+  const target = devices.get(step?.target ?? '');
+  if (step === undefined || source === undefined || target === undefined || source === target) return;
+  if (!conventionsOf(target.settings).hasFixedPurpose) return;
   await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
-    const { record, scope, preparedCell: cell } = draft;
-    if (record === null || !isKeyRef(scope.key?.ref)) return;
-    const entry = gate?.ledger.findOrNamesake(record);
-    const arrival = entry?.arrivals.find(
-      ({ kind, state, locator }) =>
-        locator.serial === target.description.serial && state !== 'deleted' && (kind === 'successor') === isGenerating,
-    );
-    const recorded = entry && arrival && (await recordedKeyOf({ source, record, entry, arrival }, context));
+    const { record, scope } = draft;
+    const ref = scope.key?.ref;
+    if (record === null || !isKeyRef(ref)) return;
+    const ties = step.spec.claimsCopy
+      ? tiesOfClaim(ref, target, context)
+      : await tiesOfWork(record, draft.preparedCell, { source, target }, context);
     // The item of a stored plan has its ties already.
-    const ties = Object.entries(tiesOf(cell, entry, recorded)).filter(([name]) => !(name in Object(scope.key?.ref)));
-    Object.assign(scope.key.ref, Object.fromEntries(ties));
+    Object.assign(ref, { ...ties, ...ref });
   });
+}
+
+const arrivalsOn = ({ description }: BoundDevice, entry: KeyEntry | undefined): readonly Arrival[] =>
+  entry?.arrivals.filter(({ state, locator }) => locator.serial === description.serial && state !== 'deleted') ?? [];
+
+/** A retirement only needs a candidate, because the gate then compares it. A public key goes with its private key. */
+function tiesOfClaim({ locator, record, otherHalf }: KeyRef, target: BoundDevice, { gate }: PreviewContext): Ties {
+  const ledger = gate?.ledger;
+  const entry =
+    locator.class === 'public' ? ledger?.privateKeyOf(locator, otherHalf) : ledger?.find(record ?? { locator });
+  const [arrival] = arrivalsOn(target, entry);
+  return arrival === undefined ? {} : { recordedKey: { id: arrival.locator.id, source: 'same' } };
+}
+
+async function tiesOfWork(
+  record: KeyRecord,
+  cell: string | undefined,
+  { source, target }: Readonly<Record<'source' | 'target', BoundDevice>>,
+  context: PreviewContext,
+): Promise<Ties> {
+  const isGenerating = context.playbook.each.some(({ spec }) => spec.establishes === 'successor');
+  const entry = context.gate?.ledger.findOrNamesake(record);
+  const arrival = arrivalsOn(target, entry).find(({ kind }) => (kind === 'successor') === isGenerating);
+  if (arrival === undefined && cell === undefined && !fixesUsage(context.playbook.each)) {
+    // A renewal takes the material from the copy on an escrow device.
+    const origin = context.gate?.ledger.originOf(record.locator);
+    const prepared = arrivalsOn(target, origin).find(({ locator }) => isPreparedKey(origin, locator.id));
+    if (prepared !== undefined) return { preparedKey: prepared.locator.id };
+  }
+  return tiesOf(cell, entry, entry && arrival && (await recordedKeyOf({ source, record, entry, arrival }, context)));
 }
 
 function tiesOf(cell: string | undefined, entry: KeyEntry | undefined, recorded: RecordedKey | undefined): Ties {

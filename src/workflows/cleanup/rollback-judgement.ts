@@ -391,7 +391,11 @@ async function isUnchanged(run: JudgedRun, context: SequenceContext, call: Recor
   const { step, outputs, expectation } = call;
   const { device } = boundDevice(run.targets, step.target);
   const args = previewArguments(step, context.values);
-  const request = { ...requestFor(run, step, context, { args, expectation }), wasAnswered: true } as const;
+  const request = {
+    ...requestFor(run, step, context, { args, expectation }),
+    wasAnswered: true,
+    answer: outputs,
+  } as const;
   const answer = await withRetry(run.clock, () => device.reconcile(request, sourceFingerprint(run, step, context)));
   if (answer.state === 'absent') {
     // A device that cannot be reached may also report that an object does not exist.

@@ -8,12 +8,12 @@ import type { ActionCall, Finding, Reconciliation, Violation } from '../../../de
 import { inParallel } from '../../../device/in-parallel.ts';
 import { ABSENT, ambiguous, block, markerOf, note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import { isKeyRef, type KeyRef } from '../../../keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { type Creation, keyPlan } from '../creation.ts';
 import { changeableDifferences, lastingDifferences, sharingNote } from '../differences.ts';
 import { isPendingDeletion, withSpec } from '../key-model.ts';
-import { asTagList, newMark, type OwnTags, ownTags, sourceDigest } from '../key-tags.ts';
+import { ATTEMPT_TAG, asTagList, newMark, type OwnTags, ownTags, sourceDigest } from '../key-tags.ts';
 import { missingPermissions } from '../missing-permissions.ts';
 
 export const GIVE_UP_KEY = {
@@ -137,6 +137,13 @@ export async function keyOfLostCall(
   }
   const [newKey, ...others] = remaining;
   if (newKey === undefined) {
+    const created = call.answer?.key ?? call.answer?.private_key;
+    const untagged = isKeyRef(created) ? await kms.describe(created.locator.id) : null;
+    // Whoever has removed the tags probably manages the key now, so a rollback must leave it alone.
+    if (untagged !== null && !isPendingDeletion(untagged))
+      return ambiguous(
+        `the KMS key ${untagged.KeyId} has lost the tag ${ATTEMPT_TAG}; to roll it back anyway, restore that tag: aws kms tag-resource --key-id ${untagged.KeyId} --tags TagKey=${ATTEMPT_TAG},TagValue=${attempt}`,
+      );
     // A policy from the playbook may forbid the caller to read the key that it has just created.
     const mayBeClosed = kms.catalog.closed.size > 0 && args.policy !== undefined;
     return mayBeClosed

@@ -73,7 +73,8 @@ const result = ({ alias, key }: Args, previous: string | null): ActionResult =>
 /** A prepared key keeps its aliases. The result names one of them for the mapping, and has nothing to undo. */
 async function resultOfPrepared(kms: KmsConnection, { key, like }: Args): Promise<ActionResult> {
   const { KeyId: id = '', Arn: arn = '' } = await describeKey(kms, key);
-  return done({ alias: await aliasOfKey(kms, id, like?.listedAlias), arn, previous: '' });
+  const alias = await aliasOfKey(kms, id, like?.listedAlias);
+  return done({ ...(alias !== '' && { alias }), arn, previous: '' });
 }
 
 /** Returns the alias that a copy has kept since its source key was renamed, or an empty text. */

@@ -1,4 +1,4 @@
-/** require-successor: finds the enabled KMS key that keyferry has created as the copy or successor of an old key. */
+/** require-successor: finds the enabled KMS key that runs have made the copy or successor of an old key. */
 import { inParallel } from '../../../device/in-parallel.ts';
 import { successorAction } from '../../../device/kit/require-successor.ts';
 import type { KeyRef } from '../../../keys/key-record.ts';
@@ -11,7 +11,7 @@ import { refOf } from '../locate.ts';
 const PARALLEL_READS = 8;
 
 async function copyOf(kms: KmsConnection, old: KeyRef): Promise<KeyRef | null> {
-  const [imported] = await earlierCopies(kms, sourceDigest(old));
+  const [imported] = await earlierCopies(kms, sourceDigest(old), old.recordedKey);
   const [copy] = imported?.state === 'usable' ? [imported] : await earlierSuccessors(kms, old);
   if (copy?.state !== 'usable') return null;
   const { metadata } = copy;
