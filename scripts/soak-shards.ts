@@ -17,9 +17,11 @@ export const SHARDS: readonly Shard[] = [
   { name: 'crashes', files: /^recovery\/(crashes|playbook-trials)/ },
   { name: 'recovery', files: /^recovery\// },
   { name: 'computers', files: /^integration\/(several-computers|device-hosts)\// },
+  { name: 'services', files: /^integration\/(kms|vault|yubihsm)\// },
   { name: 'integration', files: /^integration\// },
   { name: 'modules', files: /^(modules|applications)\// },
   { name: 'release', files: /^(release|manual)\/|^cli\/package/ },
+  { name: 'cli', files: /^cli\// },
   { name: 'others', files: /^/ },
 ];
 

@@ -7,6 +7,7 @@ import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yub
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { Authority, newPair, putCertificate, putPair, successorOf } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { aSigner, asAdministrator, prepareYubiHsm, WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
 import { DeviceClient, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 
@@ -50,7 +51,8 @@ describe('on a PKCS#11 token', () => {
     return fixture;
   }
 
-  test('keys with one id keep their own certificates, and are destroyed in waves', async () => {
+  // CI has this kind of test in certified-keys.long.test.ts.
+  soakTest('keys with one id keep their own certificates, and are destroyed in waves', async () => {
     const fixture = await withOneId({ mail: false, shop: true, web: false });
     fixture.write('keys.csv', 'label,new-id,wave\nmail,01,a\nshop,02,b\nweb,03,b\n');
     fixture.describe(`keys: keys.csv\ninputs: { ${NO_DATA} }`);

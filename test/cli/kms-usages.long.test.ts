@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { withKeyPairs } from '../support/kms/key-pairs.ts';
 import { servedTarget } from '../support/kms/served-target.ts';
 import { type MigrationFixture, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const lines = (inputs = '', more = ''): string =>
   `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna", ${inputs} }\n${more}`;
@@ -146,7 +147,7 @@ test('on another target, the column has no effect, and the plan says so', async 
   expect(existsSync(join(fixture.dir, 'requests/mail.csr'))).toBe(true);
 });
 
-test.each([true, false])(
+test.each(everyNth(2, [true, false]))(
   'a corrected row keeps the old key, and the advice leads to a new KMS key (exportable: %s)',
   async (isExportable) => {
     const kms = await servedTarget();

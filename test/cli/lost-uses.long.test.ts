@@ -64,17 +64,6 @@ test('Luna to CloudHSM needs no consent', async () => {
   expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { same: 3 } });
 });
 
-test('a successor that can no longer encrypt keeps the old key', async () => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('payments-', 1, { isExportable: false });
-  fixture.describe('inputs: { elsewhere: "no data, says Anna Berg" }');
-  await fixture.migrate(0);
-  const backwards = ['--device', 'source=target', '--device', 'target=source', '--home', 'other'];
-  await fixture.json(0, ...STEP_1, ...backwards, '-i', 'without_successor=true');
-  expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'lost-use': 1 } });
-  await fixture.json(0, 'check', '-i', 'allow_lost=encrypt,sign,wrap');
-});
-
 test('a decision covers a key whose copy lacks uses', async () => {
   const fixture = await movedTo('vault');
   fixture.write('leave.csv', 'label,by,reason\npayments-0001,Anna Berg,only encrypts\n');

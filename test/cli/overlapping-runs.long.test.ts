@@ -164,7 +164,7 @@ test('a run names the wrapping keys that a stopped run from another state direct
   expect(await operator.labels('cluster')).toHaveLength(COUNT);
 });
 
-test.each(['home', 'another home'])(
+test.each(everyNth(2, ['home', 'another home']))(
   'a run from %s moves other keys to the device of a run that has not ended, and is refused if one key is the same',
   async (home) => {
     const operator = await anOperator();

@@ -17,6 +17,7 @@ import {
   work,
 } from '../support/migration/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
 const QUORUM = 'approval: { quorum: 2 }';
@@ -56,7 +57,8 @@ async function withEveryStage(): Promise<MigrationFixture> {
 }
 
 describe('a plan that two people have signed', () => {
-  test('runs through all its stages without further signatures, also after a kill in each', async () => {
+  // CI has this kind of test in crashes.long.test.ts.
+  soakTest('runs through all its stages without further signatures, also after a kill in each', async () => {
     const fixture = await withEveryStage();
     const { digest = '' } = await save(fixture, 'friday.plan');
     expect([await fixture.labels('target'), readdirSync(fixture.dir)]).toEqual([
@@ -314,10 +316,12 @@ test('a program saves a plan, hands in its signatures, runs it and writes the ev
   expect(await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem')).toMatchObject({ approvals: 4 });
 });
 
-test.each([
-  ['a plain migrate', []],
-  ['another plan', ['other.plan']],
-])('a plan does not continue the run of %s, and starts after a cancel', async (_, other) => {
+test.each(
+  everyNth(2, [
+    ['a plain migrate', []],
+    ['another plan', ['other.plan']],
+  ]),
+)('a plan does not continue the run of %s, and starts after a cancel', async (_, other) => {
   const fixture = await aSignedPilot();
   if (other.length > 0) {
     await save(fixture, 'other.plan');

@@ -6,9 +6,9 @@ import { once, shared } from '../../vitest.config.ts';
  * only if it waits for the end of each command, starts no server, mocks nothing and does not load SoftHSM.
  */
 const IN_ONE_PROCESS = [
-  'cli/{bad-secrets,certificate-limits,check,escrow,every-key-planned,evidence-of-migration,first-hour,follow-next}',
+  'cli/{bad-secrets,check,escrow,every-key-planned,evidence-of-migration,first-hour,follow-next}',
   'cli/{lost-uses,manifest-needs,migrate,migration,migration-page,missing-job,moved-project,new-names,project}',
-  'cli/{real-list,screens,shared-keys,unlisted-classes,vendor-limits,verify,whole-migration,withdrawn-keys}',
+  'cli/{real-list,screens,shared-keys,unlisted-classes,vendor-limits,verify,withdrawn-keys}',
   'integration/**/{backup-versions,gate,handover-files,handover-material,kinds-of-keys,kms-second-migration}',
   'integration/**/{lost-successor,new-manifest,result-proofs,routes,runbook,runbook-people}',
   'recovery/{retire-keys,retirement-dead-ends,split-wrap-roles}',

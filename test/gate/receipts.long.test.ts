@@ -2,14 +2,13 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { CKM, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import { CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { NeedName } from '../../src/gate/needs.ts';
 import type { QuestionKind } from '../../src/gate/questions.ts';
-import { deleteFromHsm, generateRsaKek, inHsm, switchOffInHsm } from '../sequences/device-keys.ts';
+import { deleteFromHsm, generateRsaKek, inHsm } from '../sequences/device-keys.ts';
 import { editFile, encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, screenOf } from '../support/files/listed-data.ts';
-import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { Authority, days, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
-import { preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
+import { preparedOnce } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { questionOf, withGate } from './open-gate.ts';
@@ -55,89 +54,16 @@ async function loseCopy(sites: TwoSites): Promise<void> {
   await sites.answer();
 }
 
-async function addNamesake({ london, berlin }: TwoSites): Promise<void> {
-  const { keys } = await london.json<{ keys: { id: string }[] }>(0, 'keys', 'source');
-  const name = { LABEL: OLD_KEY, ID: Buffer.from(keys[0]?.id ?? '', 'hex') };
-  const attributes = template({ ...name, TOKEN: true, VALUE_LEN: 32, ENCRYPT: true, DECRYPT: true });
-  await inHsm(stateOf(berlin, 'target'), ({ module, session }) =>
-    module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, attributes),
-  );
-}
-
 function listFileUnder({ london }: TwoSites, key: string): void {
   london.write(MANIFEST, HEADING + encryptFile(london, 'a.bin', key));
   london.describe(LISTED);
 }
 
-async function pairOfBackup(): Promise<TwoSites> {
-  const sites = new TwoSites(await opened());
-  await sites.london.labels('source');
-  const id = Buffer.from('1kf-backup').toString('hex');
-  await generateRsaKek(stateOf(sites.london, 'source'), 'kek', { id, isExportable: true });
-  await sites.handOver();
-  switchOffInHsm(stateOf(sites.berlin, 'target'), 'kek', 'unwrap');
-  await sites.answer();
-  sites.london.describe('inputs: { allow_lost: unwrap }');
-  return sites;
-}
-
-async function importIntoKms({ london }: TwoSites): Promise<void> {
-  const cloud = simulated('cloud', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
-  editFile(london, 'devices.yaml', 'approvers:', `${cloud}approvers:`);
-  editFile(london, 'migration.yaml', 'to: target', 'to: cloud');
-  await london.migrate(4);
-}
-
-/**
- * The first situation of each need in open-needs.ts, as it arises in a handover. The other needs are about successors,
- * about the hash or usage of a key in AWS KMS, or about other computers.
- */
+/** needs-table.test.ts has the other needs. These three need the real folder or real files. */
 const SITUATIONS: readonly (readonly [NeedName, RegExp, () => Promise<TwoSites>])[] = [
-  ['backups', /nobody can open it without this key pair/, pairOfBackup],
-  [
-    'records',
-    /a kind of record that this keyferry does not know/,
-    () => handedOver(({ london }) => london.write('.keyferry/ledger/hold-0123456789abcdef.jsonl', '{"format":1}\n')),
-  ],
-  ['escrow', /spare has no exportable copy/, () => handedOver(({ london }) => london.describe('escrow: spare'))],
-  ['material', /may need it again/, () => handedOver(importIntoKms)],
   ['key', /the other site could not confirm its copy/, () => handedOver(loseCopy)],
-  [
-    'uses',
-    /its copy at the other site cannot wrap/,
-    () =>
-      handedOver(async (sites) => {
-        switchOffInHsm(stateOf(sites.berlin, 'target'), OLD_KEY, 'wrap');
-        await sites.answer();
-      }),
-  ],
-  [
-    'certificates',
-    /the other site lacks its certificate/,
-    async () => {
-      const sites = await withCertifiedKey();
-      await sites.handOver('-i', 'without_certificates=true');
-      return sites;
-    },
-  ],
   ['files', /a\.bin still needs it/, () => handedOver((sites) => listFileUnder(sites, OLD_KEY))],
   ['untried-files', /a\.bin may need it/, () => handedOver((sites) => listFileUnder(sites, 'archive-0002'), 2)],
-  [
-    'unlisted-data',
-    /its copy at the other site decrypts old data with rsa-pkcs1;/,
-    () => withRsaKey(openedHandover(simulated('target', 'cloudhsm', ', fips: true'))),
-  ],
-  [
-    'name',
-    /another key at the other site has the same label and id/,
-    async () => {
-      const sites = await withKeys();
-      await addNamesake(sites);
-      await sites.handOver();
-      return sites;
-    },
-  ],
-  ['applications', /no migration of its device says without-switch-off/, () => handedOver()],
 ];
 
 /** The other questions are about a copy that the same run creates, or that it takes back. */
@@ -161,10 +87,6 @@ test.each(SITUATIONS)('the need %s blocks the same questions behind a receipt', 
       expect(verdict, kind).toMatchObject({ isBlocked: true, reason: expect.stringMatching(says) });
     }
   });
-});
-
-test('an RSA key needs no statement if the other site has all paddings', async () => {
-  expect(await (await withRsaKey()).check()).toMatch(CAN_GO);
 });
 
 test('the newest answer counts, also against an older copy of the folder', async () => {

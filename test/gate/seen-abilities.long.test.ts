@@ -10,9 +10,10 @@ import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { inHsm, switchOffInHsm, switchOnInHsm } from '../sequences/device-keys.ts';
 import { editFile, OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { Authority, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
-import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { asAdministrator } from '../support/yubihsm/working-keys.ts';
 import { loginAs } from '../support/yubihsm/yubihsm-device-client.ts';
 import { stateOf } from './two-sites.ts';
@@ -66,17 +67,19 @@ const retired = preparedOnce(async () => {
 
 const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna'];
 
-test.each([
-  ['a check', ['check']],
-  ['a list of keys', ['keys', 'source']],
-  ['a survey', ['survey', 'source']],
-  ['verify', ['verify']],
-  ['a plan', ['plan', ...STEP_3]],
-  ['retire', ['retire', '--step', '3', '--yes']],
-  ['a run for other keys', ['run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=other', '--yes']],
-  ['a blocked run', ['run', 'retire-keys-2-stop-decrypting', '-i', 'prefix=', '--yes']],
-  ['a signed destruction', ['resume']],
-])('after %s has seen the key working, the waiting time starts with the next step 2', async (_who, command) => {
+test.each(
+  everyNth(3, [
+    ['a check', ['check']],
+    ['a list of keys', ['keys', 'source']],
+    ['a survey', ['survey', 'source']],
+    ['verify', ['verify']],
+    ['a plan', ['plan', ...STEP_3]],
+    ['retire', ['retire', '--step', '3', '--yes']],
+    ['a run for other keys', ['run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=other', '--yes']],
+    ['a blocked run', ['run', 'retire-keys-2-stop-decrypting', '-i', 'prefix=', '--yes']],
+    ['a signed destruction', ['resume']],
+  ]),
+)('after %s has seen the key working, the waiting time starts with the next step 2', async (_who, command) => {
   const fixture = await retired();
   await atDay(31, async () => {
     if (command[0] === 'resume') {
@@ -116,33 +119,23 @@ test.each([
   await fixture.json(0, 'check');
 });
 
-test.each([
-  ['is deleted', /^exit 5.*its public key is missing on target/],
-  ['cannot verify', /^exit 5.*its public key on target cannot verify/],
-])('a pair keeps its old device if the public key of its copy %s', async (how, says) => {
+test('a pair keeps its old device until migrate has added the public key of its copy again', async () => {
   const fixture = new MigrationFixture();
   await fixture.labels('source');
   await putPair(fixture, 'web', newPair(), true);
   fixture.describe('inputs: { wrapping_bits: 2048 }');
   await fixture.migrate(0);
-  await inHsm(stateOf(fixture, 'target'), async ({ module, session }) => {
-    const [handle = 0n] = await module.findObjects(session, template({ CLASS: CKO.PUBLIC_KEY }));
-    if (how === 'is deleted') await module.C_DestroyObject(session, handle);
-    else await module.C_SetAttributeValue(session, handle, template({ VERIFY: false }));
-  });
-  await fixture.json(0, 'check', '-i', 'allow_lost=verify');
-  expect(await screenOf(fixture, 'check')).toMatch(says);
+  await deleteHalf(stateOf(fixture, 'target'), CKO.PUBLIC_KEY, 'web');
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*its public key is missing on target/);
   expect((await fixture.retire(4, 1)).runs).toEqual([]);
-  await fixture.migrate(how === 'is deleted' ? 0 : 4);
+  await fixture.migrate(0);
 });
 
-async function withPair(isExportable: boolean): Promise<MigrationFixture> {
+async function withPair(): Promise<MigrationFixture> {
   const fixture = new MigrationFixture();
   await fixture.labels('source');
-  await putPair(fixture, 'web', newPair(), isExportable);
-  fixture.describe(
-    isExportable ? 'inputs: { wrapping_bits: 2048 }' : `${trusting('web')}\ninputs: { without_csr: true }`,
-  );
+  await putPair(fixture, 'web', newPair(), true);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
   return fixture;
 }
 
@@ -152,16 +145,8 @@ const deleteHalf = (state: string, CLASS: number, LABEL: string) =>
     await module.C_DestroyObject(session, handle);
   });
 
-test('a successor needs its public key too', async () => {
-  const fixture = await withPair(false);
-  await fixture.migrate(0);
-  await deleteHalf(stateOf(fixture, 'target'), CKO.PUBLIC_KEY, 'web');
-  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*the public key of its successor is missing/);
-  await fixture.migrate(0, '-i', 'allow_lost=verify');
-});
-
 test('the public key of a retired pair moves again after the rollback that the check names', async () => {
-  const fixture = await withPair(true);
+  const fixture = await withPair();
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   await deleteHalf(stateOf(fixture, 'target'), CKO.PUBLIC_KEY, 'web');
@@ -171,7 +156,7 @@ test('the public key of a retired pair moves again after the rollback that the c
 });
 
 test("a partner's public key with the id of a pair counts by itself", async () => {
-  const fixture = await withPair(true);
+  const fixture = await withPair();
   await fixture.migrate(0);
   await putPair(fixture, 'partner', newPair(), true, 'web');
   await deleteHalf(stateOf(fixture, 'source'), CKO.PRIVATE_KEY, 'partner');

@@ -6,6 +6,7 @@ import type { PlanDocument, ReportDocument, RunDocument } from '../../src/index.
 import type { DeviceTest } from '../../src/testing/device-test.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const shipped = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
 
@@ -57,10 +58,12 @@ test('devices --test passes, and says that its keys are not deleted yet', async 
   expect(stdout).not.toContain('are deleted');
 });
 
-test.each([
-  ['skips what it cannot compare', ', raw-aes: false', {}, 'skipped'],
-  ['fails a fingerprint that is only declared', '', { "method !== 'encrypt-ecb'": 'method' }, 'failed'],
-] as const)('devices --test %s', async (_name, settings, changes, status) => {
+test.each(
+  everyNth(2, [
+    ['skips what it cannot compare', ', raw-aes: false', {}, 'skipped'],
+    ['fails a fingerprint that is only declared', '', { "method !== 'encrypt-ecb'": 'method' }, 'failed'],
+  ] as const),
+)('devices --test %s', async (_name, settings, changes, status) => {
   const fixture = withService(settings, changes);
   const { cases } = await fixture.json<DeviceTest>(status === 'failed' ? 1 : 0, 'devices', '--test', 'target', '--yes');
   expect(cases.find(({ name }) => name.includes('AES keys arrive'))?.status).toBe(status);

@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { PlanDocument } from '../../src/report/documents.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { COMPARE, DELETE, FINALLY, MOVE, ownMove, ref, set, unwrap, WRAP } from '../support/playbooks/own-move.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const LOCK = set('extractable', false);
 const RENAME = set('label', `OLD-${ref('key.label')}`);
@@ -138,17 +139,19 @@ describe('a step that finds the key of another item', () => {
 });
 
 describe('the plan', () => {
-  test.each([
-    ['a change back to exportable', [LOCK, { ...set('extractable', true), id: 'back' }], /never lets/],
-    ['a change of an unmodifiable key', [set('modifiable', false), set('decrypt', false)], /not modifiable/],
-    ['a key under its former label', [RENAME, ...MOVE], /would not find its key.*steps.set_label.key/],
-    [
-      'a check that the change breaks',
-      [set('decrypt', false), { do: 'source.require-attribute', with: { key: ref('key'), name: 'decrypt' } }],
-      /not decrypt \(after step/,
-    ],
-    ['a deletion that the change prevents', [...MOVE, set('destroyable', false), DELETE], /could not destroy/],
-  ])('blocks %s', async (_, each, reason) => {
+  test.each(
+    everyNth(2, [
+      ['a change back to exportable', [LOCK, { ...set('extractable', true), id: 'back' }], /never lets/],
+      ['a change of an unmodifiable key', [set('modifiable', false), set('decrypt', false)], /not modifiable/],
+      ['a key under its former label', [RENAME, ...MOVE], /would not find its key.*steps.set_label.key/],
+      [
+        'a check that the change breaks',
+        [set('decrypt', false), { do: 'source.require-attribute', with: { key: ref('key'), name: 'decrypt' } }],
+        /not decrypt \(after step/,
+      ],
+      ['a deletion that the change prevents', [...MOVE, set('destroyable', false), DELETE], /could not destroy/],
+    ]),
+  )('blocks %s', async (_, each, reason) => {
     expect(await (await ownMove({ each })).said(3, 'plan', 'own.yaml')).toMatch(reason);
   });
 
@@ -183,20 +186,22 @@ describe('the plan', () => {
 
 describe('a rollback', () => {
   const all = ['encrypt', 'decrypt', 'wrap', 'unwrap', 'sign', 'verify'].map((use) => set(use, false));
-  test.each([
-    ['a use', { each: [set('decrypt', false)] }],
-    ['a use, and deletes the copies', { each: [...MOVE, set('decrypt', false)] }],
-    ['all uses, and deletes the copies', { each: [...MOVE, ...all] }],
-    ['a label and an id', { each: [...MOVE, RENAME, set('id', `ff${ref('key.id')}`, 'steps.set_label.key')] }],
-    ['a label that the canary got too', { canary: CANARY, each: [...MOVE, RENAME] }],
-    ['a change in prepare', { prepare: [FIND, set('decrypt', false, 'steps.found.key')], each: MOVE }],
-    ['a key that every item changes', { prepare: [FIND], each: [...MOVE, set('derive', true, 'steps.found.key')] }],
-    [
-      'nothing on a copy that was renamed',
-      { each: [...MOVE, set('label', `new-${ref('key.label')}`, 'steps.copy.key', 'target')] },
-    ],
-    ['nothing on a copy that lost a use', { each: [...MOVE, set('decrypt', false, 'steps.copy.key', 'target')] }],
-  ])('restores %s', async (_, blocks) => {
+  test.each(
+    everyNth(2, [
+      ['a use', { each: [set('decrypt', false)] }],
+      ['a use, and deletes the copies', { each: [...MOVE, set('decrypt', false)] }],
+      ['all uses, and deletes the copies', { each: [...MOVE, ...all] }],
+      ['a label and an id', { each: [...MOVE, RENAME, set('id', `ff${ref('key.id')}`, 'steps.set_label.key')] }],
+      ['a label that the canary got too', { canary: CANARY, each: [...MOVE, RENAME] }],
+      ['a change in prepare', { prepare: [FIND, set('decrypt', false, 'steps.found.key')], each: MOVE }],
+      ['a key that every item changes', { prepare: [FIND], each: [...MOVE, set('derive', true, 'steps.found.key')] }],
+      [
+        'nothing on a copy that was renamed',
+        { each: [...MOVE, set('label', `new-${ref('key.label')}`, 'steps.copy.key', 'target')] },
+      ],
+      ['nothing on a copy that lost a use', { each: [...MOVE, set('decrypt', false, 'steps.copy.key', 'target')] }],
+    ]),
+  )('restores %s', async (_, blocks) => {
     const fixture = await ownMove(blocks);
     const before = await fixture.keysOn('source');
     const run = await fixture.runOwn();
@@ -278,16 +283,18 @@ describe('after a kill', () => {
     return startCli([...args, '--yes'], { cwd: dir, signals: [{ signal: 'SIGKILL', nth: 1, ...entry }] }).result;
   };
 
-  test.each([
-    ['a lock', [LOCK], { attributes: { extractable: false } }],
-    ['a new label of its copy', [set('label', `new-${ref('key.label')}`, 'steps.copy.key', 'target')], {}],
-    ['a new label', [RENAME], { label: expect.stringMatching(/^OLD-/) }],
-    [
-      'the loss of all uses',
-      ['encrypt', 'decrypt', 'sign', 'wrap', 'unwrap'].map((use) => set(use, false)),
-      { attributes: { unwrap: false } },
-    ],
-  ])('a resume finishes a key after %s', async (_, changes, changed) => {
+  test.each(
+    everyNth(2, [
+      ['a lock', [LOCK], { attributes: { extractable: false } }],
+      ['a new label of its copy', [set('label', `new-${ref('key.label')}`, 'steps.copy.key', 'target')], {}],
+      ['a new label', [RENAME], { label: expect.stringMatching(/^OLD-/) }],
+      [
+        'the loss of all uses',
+        ['encrypt', 'decrypt', 'sign', 'wrap', 'unwrap'].map((use) => set(use, false)),
+        { attributes: { unwrap: false } },
+      ],
+    ]),
+  )('a resume finishes a key after %s', async (_, changes, changed) => {
     const fixture = await ownMove({ each: [...MOVE, ...changes] });
     expect((await kill(fixture.dir, 'item', 'run', 'own.yaml')).signal).toBe('SIGKILL');
     expect(await fixture.said(0, 'resume', 'latest')).toMatch(/Done in .*: 2 migrated run /);

@@ -29,7 +29,7 @@ import {
   RUNS_ON_VAULT,
   RUNS_ON_YUBIHSM,
 } from '../support/playbooks/playbook-runs.ts';
-import { everyNth, sized } from '../support/runner/sizes.ts';
+import { everyNth, sized, soakTest } from '../support/runner/sizes.ts';
 import { withUniqueKeys } from '../support/runner/unique-keys.ts';
 
 /**
@@ -119,28 +119,32 @@ describe.each(CHOSEN_RUNS)('%s', (name, playbook, { prepare, args = [], secrets 
   });
 });
 
-it('a migration into KMS leaves nothing on the HSM, even if its journal has lost the newest entries', async () => {
-  const fixture = new PlaybookFixture();
-  await PLAYBOOK_RUNS['classic-to-kms.yaml']?.prepare(fixture);
-  const known = await printsIn(fixture);
-  const hsm = async () => (await tracesIn(fixture)).filter(({ name }) => name.includes('state/classic'));
-  const before = await hsm();
-  const images = await filmed(fixture, () => fixture.finish(['run', 'classic-to-kms.yaml', ...ONE_BY_ONE]));
-  let combined = 0;
-  for (const [index, older] of images.entries()) {
-    const newer = images[index + 3 + ((index * 7) % 41)];
-    if (newer === undefined || index % 3 !== 0) continue;
-    restore(fixture, newer);
-    restoreHome(fixture, older);
-    await fixture.finish(['resume']);
-    const end = await endOf(fixture, known);
-    const name = `state directory ${older.name}, devices ${newer.name}`;
-    expect(end, name).toMatchObject({ state: 'done', leftovers: [], open: 0 });
-    expect(await hsm(), name).toEqual(before);
-    combined += 1;
-  }
-  expect(combined).toBeGreaterThan(5);
-});
+// CI has this kind of test in lost-journal.long.test.ts.
+soakTest(
+  'a migration into KMS leaves nothing on the HSM, even if its journal has lost the newest entries',
+  async () => {
+    const fixture = new PlaybookFixture();
+    await PLAYBOOK_RUNS['classic-to-kms.yaml']?.prepare(fixture);
+    const known = await printsIn(fixture);
+    const hsm = async () => (await tracesIn(fixture)).filter(({ name }) => name.includes('state/classic'));
+    const before = await hsm();
+    const images = await filmed(fixture, () => fixture.finish(['run', 'classic-to-kms.yaml', ...ONE_BY_ONE]));
+    let combined = 0;
+    for (const [index, older] of images.entries()) {
+      const newer = images[index + 3 + ((index * 7) % 41)];
+      if (newer === undefined || index % 3 !== 0) continue;
+      restore(fixture, newer);
+      restoreHome(fixture, older);
+      await fixture.finish(['resume']);
+      const end = await endOf(fixture, known);
+      const name = `state directory ${older.name}, devices ${newer.name}`;
+      expect(end, name).toMatchObject({ state: 'done', leftovers: [], open: 0 });
+      expect(await hsm(), name).toEqual(before);
+      combined += 1;
+    }
+    expect(combined).toBeGreaterThan(5);
+  },
+);
 
 it('a cancel takes back the temporary usage of keys, whenever the run was killed', async () => {
   const fixture = new PlaybookFixture();

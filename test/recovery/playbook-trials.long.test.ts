@@ -1,5 +1,5 @@
 /**
- * Rehearses every playbook of playbooks/ with faults and kills. rehearsal-trials.long.test.ts has many trials of two of
+ * Rehearses every playbook of playbooks/ with faults and kills. rehearsal-trials.soak.test.ts has many trials of two of
  * them. CI rehearses only a few playbooks, but crashes.long.test.ts kills runs of most others.
  */
 import { expect, test } from 'vitest';
@@ -12,7 +12,7 @@ const TRIALS = sized(1, 3);
 const SEED = 14;
 /** The officers of a cluster sign outside of keyferry, so no trial can finish the run. */
 const FOR_OFFICERS = 'quorum-create-user.yaml';
-/** In CI, rehearsal-trials.long.test.ts also rehearses a move between two HSMs. */
+/** In CI, rehearse.long.test.ts also rehearses a move between two HSMs. */
 const IN_CI = ['reencrypt-data.yaml'];
 const WITHOUT_OFFICERS = playbooks.filter((name) => !name.startsWith('quorum-'));
 

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const STATEMENT = 'elsewhere: "no other data, says Anna Berg"';
 const STATED = `inputs: { ${STATEMENT} }`;
@@ -125,10 +126,12 @@ it('puts the old files back after the target is lost with their new key', async 
   expect(await followCheck(fixture)).toEqual([commit]);
 });
 
-describe.each([
-  ['elsewhere', 'pkcs11', STATED, ''],
-  ['allow_lost', 'vault', `inputs: { allow_lost: "wrap,unwrap", ${STATEMENT} }`, STATED],
-])('the input %s, withdrawn after the signatures,', (_input, adapter, inputs, without) => {
+describe.each(
+  everyNth(2, [
+    ['elsewhere', 'pkcs11', STATED, ''],
+    ['allow_lost', 'vault', `inputs: { allow_lost: "wrap,unwrap", ${STATEMENT} }`, STATED],
+  ]),
+)('the input %s, withdrawn after the signatures,', (_input, adapter, inputs, without) => {
   it.each(['resume', 'retire'])('no longer counts for %s', async (command) => {
     const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', adapter));
     const kek = `type: aes, bits: 256, extractable: ${adapter === 'vault'}, attributes: { wrap: true, unwrap: true }`;

@@ -7,6 +7,7 @@ import type { KeyDevice } from '../../../src/device/adapter.ts';
 import { Secret } from '../../../src/keys/secret.ts';
 import { PLAIN_PROFILE } from '../../support/hosts/host-profile.ts';
 import { badModule } from '../../support/modules/bad-modules/compile.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 let home: string;
@@ -60,7 +61,7 @@ test('a working module opens and has no keys, whatever it prints', async () => {
 });
 
 describe('a module that crashes', () => {
-  test.each(['C_Initialize', 'C_GetSlotList', 'C_Login'])('in %s makes opening fail', async (call) => {
+  test.each(everyNth(2, ['C_Initialize', 'C_GetSlotList', 'C_Login']))('in %s makes opening fail', async (call) => {
     const error = await thrown(hosted(`crash:${call}`));
     expect(error).toMatchObject({
       code: 'device-lost',
@@ -90,7 +91,7 @@ describe('a module that crashes', () => {
 });
 
 describe('a module that hangs', () => {
-  test.each(['C_Initialize', 'C_GetTokenInfo', 'C_Login'])('in %s makes opening fail', async (call) => {
+  test.each(everyNth(2, ['C_Initialize', 'C_GetTokenInfo', 'C_Login']))('in %s makes opening fail', async (call) => {
     const error = await thrown(hosted(`hang:${call}`, { openTimeoutMs: 3_000 }));
     expect(error).toMatchObject({ code: 'module-hung', outcome: 'not-applied', device: 'bad' });
   });

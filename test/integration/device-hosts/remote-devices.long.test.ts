@@ -170,7 +170,8 @@ describe('a device on another host', () => {
     expect(await fixture.labels('cluster')).toEqual(await fixture.labels('classic'));
   });
 
-  test('gets no call of a frozen connection after a resume without its host', async () => {
+  // CI has this kind of test in broken-connections.long.test.ts.
+  soakTest('gets no call of a frozen connection after a resume without its host', async () => {
     const fixture = await filledFixture();
     const running = fixture.start(['run', 'classic-to-cloudhsm', '--yes'], { FAKE_SSH_FREEZE: '4' });
     await until(

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const OPENER = join(REPOSITORY, 'test/support/files/open-cloud-package.py');
@@ -78,35 +79,37 @@ const publicKeyOf = (name: string): string =>
 
 const KEK = 'https://ourvault.vault.azure.net/keys/kek/0123abcd';
 
-test.each([
-  ['azure', KEK, 'sha1', '.byok', ['pay-rsa', 'pay-ec'], 'az keyvault key import'],
-  [
-    'azure-managed-hsm',
-    KEK.replace('vault.azure', 'managedhsm.azure'),
-    'sha1',
-    '.byok',
-    ['pay-aes', 'pay-rsa', 'pay-ec'],
-    '--hsm-name ourvault',
-  ],
-  [
-    'google',
-    'projects/p/locations/l/keyRings/r/importJobs/j',
-    'sha256',
-    '.wrapped',
-    ['pay-aes', 'pay-rsa', 'pay-ec'],
-    '--import-job j',
-  ],
-  ['vault', 'transit', 'sha256', '.b64', ['pay-aes', 'pay-rsa', 'pay-ec'], 'vault write transit/keys/pay-aes/import'],
-  ['openbao', 'secure/transit', 'sha1', '.b64', ['pay-aes', 'pay-rsa', 'pay-ec'], 'hash_function=SHA1'],
-  [
-    'oracle',
-    'ocid1.compartment.oc1..abc@https://x-management.kms.eu-frankfurt-1.oraclecloud.com',
-    'sha256',
-    '.json',
-    ['pay-aes', 'pay-rsa'],
-    'oci kms management key import',
-  ],
-])('%s opens every package, and gets the same key', async (service, destination, hash, extension, names, command) => {
+test.each(
+  everyNth(2, [
+    ['azure', KEK, 'sha1', '.byok', ['pay-rsa', 'pay-ec'], 'az keyvault key import'],
+    [
+      'azure-managed-hsm',
+      KEK.replace('vault.azure', 'managedhsm.azure'),
+      'sha1',
+      '.byok',
+      ['pay-aes', 'pay-rsa', 'pay-ec'],
+      '--hsm-name ourvault',
+    ],
+    [
+      'google',
+      'projects/p/locations/l/keyRings/r/importJobs/j',
+      'sha256',
+      '.wrapped',
+      ['pay-aes', 'pay-rsa', 'pay-ec'],
+      '--import-job j',
+    ],
+    ['vault', 'transit', 'sha256', '.b64', ['pay-aes', 'pay-rsa', 'pay-ec'], 'vault write transit/keys/pay-aes/import'],
+    ['openbao', 'secure/transit', 'sha1', '.b64', ['pay-aes', 'pay-rsa', 'pay-ec'], 'hash_function=SHA1'],
+    [
+      'oracle',
+      'ocid1.compartment.oc1..abc@https://x-management.kms.eu-frankfurt-1.oraclecloud.com',
+      'sha256',
+      '.json',
+      ['pay-aes', 'pay-rsa'],
+      'oci kms management key import',
+    ],
+  ]),
+)('%s opens every package, and gets the same key', async (service, destination, hash, extension, names, command) => {
   const result = await pack('pack.yaml', service, service, destination, hash, '--skip-blocked');
   expect(result.stderr).toBe('');
   const { keys } = JSON.parse((await runCli(['keys', 'source', '--json'], { cwd: dir })).stdout);

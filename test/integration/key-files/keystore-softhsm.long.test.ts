@@ -9,6 +9,7 @@ import { readKeystore } from '../../../src/adapters/keystore/read-keystore.ts';
 import { lastJson, startCli } from '../../support/cli/built-cli.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../support/files/keystore-files.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 
 const KEY_PASSWORD = 'battery-staple-8';
 const folder = keystoreFolder();
@@ -56,7 +57,7 @@ const FILES = [
   ['old.jks', 'old', 1],
 ] as const;
 
-it.each(FILES)('%s arrives in SoftHSM, and keytool signs with its key', async (file, alias, migrated) => {
+it.each(everyNth(2, FILES))('%s arrives in SoftHSM, and keytool signs with its key', async (file, alias, migrated) => {
   const before = read(file);
   const run = await keyferry(file, 'run to-hsm -i wrapping_bits=2048 --yes --allow-plaintext --json');
   expect(lastJson(run), run.stderr).toMatchObject({ state: 'done', summary: { migrated }, leftovers: [] });

@@ -9,6 +9,7 @@ import { describe, expect, it } from 'vitest';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { lastJson } from '../../support/cli/built-cli.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { CanaryFixture } from '../../support/secrets/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow } from '../../support/secrets/canary-search.ts';
@@ -86,7 +87,8 @@ describe('keys in plaintext', () => {
     expect(new CanarySearch(known).in(fixture.everything(['state']))).toEqual([]);
   });
 
-  it('that move from a YubiHSM into KMS are only on the device and in KMS', async () => {
+  // CI has this kind of test in secrets.long.test.ts.
+  soakTest('that move from a YubiHSM into KMS are only on the device and in KMS', async () => {
     const dir = folderOfTest();
     const quotas = '{ GetParametersForImport: 0, CreateKey: 0, ImportKeyMaterial: 0 }';
     writeFileSync(

@@ -100,7 +100,7 @@ describe('a migration between SoftHSM and NSS', () => {
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   test.each([
-    // In CI, softhsm-rollback.long.test.ts moves objects between two tokens of SoftHSM.
+    // In CI, main-job-softhsm.long.test.ts moves objects between two tokens of SoftHSM.
     ...sized([], [['soft', 'other'] as const]),
     ['soft', 'nss'],
     // In CI, softhsm-hybrid.long.test.ts moves keys out of NSS.

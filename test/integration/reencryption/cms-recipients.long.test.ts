@@ -9,6 +9,7 @@ import { readFile, STATED, screenOf } from '../../support/files/listed-data.ts';
 import { MigrationFixture, simulated } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { makeRsa } from '../../support/pkcs11/cryptoki-module.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { asAdministrator } from '../../support/yubihsm/working-keys.ts';
 
 const KEY = 'payments-mail';
@@ -24,10 +25,12 @@ function writeKeyOf(fixture: MigrationFixture, device: string): void {
   fixture.write(`${device}.key`, key?.rsa?.export({ format: 'pem', type: 'pkcs8' }) ?? '');
 }
 
-test.each([
-  ['stores it', simulated('target', 'pkcs11'), ''],
-  ['has neither certificates nor PKCS#1 v1.5', simulated('target', 'cloudhsm', ', fips: true'), 'rsa-oaep-sha256'],
-])('messages wait for the new certificate and name it, if the new device %s', async (_how, target, chosen) => {
+test.each(
+  everyNth(2, [
+    ['stores it', simulated('target', 'pkcs11'), ''],
+    ['has neither certificates nor PKCS#1 v1.5', simulated('target', 'cloudhsm', ', fips: true'), 'rsa-oaep-sha256'],
+  ]),
+)('messages wait for the new certificate and name it, if the new device %s', async (_how, target, chosen) => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target);
   const openssl = opensslIn(fixture);
   await fixture.labels('source');

@@ -25,6 +25,7 @@ import { betweenCalls, type FileSystem } from '../../support/files/between-calls
 import type { EncryptedFiles } from '../../support/files/encrypted-files.ts';
 import { act } from '../../support/files/file-actions.ts';
 import { filesToReencrypt, PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 
 const TEXT = Buffer.from('an invoice, with some text that is not random. '.repeat(4));
 const KEY = 'payments-0001';
@@ -139,7 +140,12 @@ describe('the update of a manifest', () => {
     'by appending a row': () => appendFileSync(at(NEW), rowWith(IV)),
   };
 
-  test.each(SYSTEMS.flatMap((system) => Object.entries(WAYS).map(([way, write]) => [way, system, write] as const)))(
+  test.each(
+    everyNth(
+      4,
+      SYSTEMS.flatMap((system) => Object.entries(WAYS).map(([way, write]) => [way, system, write] as const)),
+    ),
+  )(
     'an IV that is written %s at any moment stays, on a %s file system',
     async (_way, system, write) => {
       const application = (): void => {
@@ -164,7 +170,7 @@ describe('the update of a manifest', () => {
     expect(files.wrongFiles(NEW)).toEqual([]);
   });
 
-  test.each(SYSTEMS)(
+  test.each(everyNth(2, SYSTEMS))(
     'a kill at any moment loses no IV of the last moment, on a %s file system',
     async (system) => {
       const states: Snapshot[] = [];
@@ -217,12 +223,14 @@ describe('the update of a manifest', () => {
     expect(textOf(NEW)).toContain(`${rowWith(IV).trim()},anna\n`);
   });
 
-  test.each([
-    ['changed both in', (text: string) => withIv(text, OTHER_IV)],
-    ['cannot read', () => ''],
-    ['cannot read (files.csv.new:4', (text: string) => `${text}file-c,${KEY},aes-cbc,xyz,,\n`],
-    ['its last row is cut off', () => `path,key,algorithm,iv\nfile-a,${KEY},aes-cbc,abcd`],
-  ])('a person decides about a kept version: %s', async (reason, late) => {
+  test.each(
+    everyNth(2, [
+      ['changed both in', (text: string) => withIv(text, OTHER_IV)],
+      ['cannot read', () => ''],
+      ['cannot read (files.csv.new:4', (text: string) => `${text}file-c,${KEY},aes-cbc,xyz,,\n`],
+      ['its last row is cut off', () => `path,key,algorithm,iv\nfile-a,${KEY},aes-cbc,abcd`],
+    ]),
+  )('a person decides about a kept version: %s', async (reason, late) => {
     await withOldDescriptor('r+', async (descriptor, text) => writeThrough(descriptor, late(text)));
     rewriteFile();
     WAYS['in place']();
@@ -268,11 +276,13 @@ describe('the update of a manifest', () => {
     expect([files.wrongFiles(NEW), leftovers()]).toEqual([[], []]);
   });
 
-  test.each([
-    ['nothing', () => 0],
-    ['the heading', (text: string) => text.indexOf('\n') + 1],
-    ['half an IV', (text: string) => text.indexOf(IV) + 16],
-  ])('keyferry waits for an application that has written only %s', async (_part, lengthOf) => {
+  test.each(
+    everyNth(2, [
+      ['nothing', () => 0],
+      ['the heading', (text: string) => text.indexOf('\n') + 1],
+      ['half an IV', (text: string) => text.indexOf(IV) + 16],
+    ]),
+  )('keyferry waits for an application that has written only %s', async (_part, lengthOf) => {
     const text = nextText();
     rewriteFile();
     const descriptor = openSync(at(NEW), 'w');

@@ -15,6 +15,7 @@ import {
 import { CK, CLASS, type Handle, KEY, PlainModule, type Template } from '../../support/modules/plain-module.ts';
 import { SOFTHSM_MODULE } from '../../support/modules/softhsm.ts';
 import { SOURCE_PIN, softHsmMigration, TARGET_PIN } from '../../support/modules/softhsm-migration.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { CanarySearch, filesBelow, text } from '../../support/secrets/canary-search.ts';
 
 const { dir, env } = softHsmMigration();
@@ -121,7 +122,7 @@ const OBJECTS: Readonly<Record<string, (label: string) => (token: Handle) => voi
   'lone public keys': (label) => loneWriter(aPair(label, 'P-256')),
 };
 
-test.each(Object.entries(OBJECTS))(
+test.each(everyNth(2, Object.entries(OBJECTS)))(
   'compares %s by their content, and lets a decision leave them behind',
   async (_kind, anObject) => {
     const same = anObject('same');

@@ -149,7 +149,7 @@ describe('a migration between SoftHSM tokens', () => {
     };
   }
 
-  // CI has the same kills with KMS below, and killed workers with SoftHSM in workers.long.test.ts.
+  // CI stops a process with each kind of device, and second-computer.long.test.ts kills one.
   soakTest('moves each key once, although three computers are killed again and again', async () => {
     const count = 400;
     const expectMoved = fill('many-', count);
@@ -194,7 +194,8 @@ describe('a migration into KMS', () => {
     };
   }
 
-  test('moves each key once with its alias, although three computers are killed again and again', async () => {
+  // CI has this kind of test in second-computer.long.test.ts.
+  soakTest('moves each key once with its alias, although three computers are killed again and again', async () => {
     const { at, expectMoved } = await aFixture();
     const shared = { url: database.url(SHORT), homes: ['first', 'first', 'second', 'third'] };
     const status = await runKilling({ ...at, run: RUN, shared, kills: sized(2, 7), seed: 20261221, concurrency: 4 });

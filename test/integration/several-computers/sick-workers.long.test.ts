@@ -89,7 +89,8 @@ test('a worker finishes the run when the device of its owner breaks', async () =
   await expectWhole(fixture);
 });
 
-test('two copies that cannot be distinguished are reported, and neither is deleted', async () => {
+// CI has this kind of test in overlapping-runs.long.test.ts.
+soakTest('two copies that cannot be distinguished are reported, and neither is deleted', async () => {
   // Unlike a CloudHSM cluster, other PKCS#11 devices accept two keys with the same id.
   const fixture = await workerFixture(server, (playbook) =>
     changed(changed(playbook, 'cluster: cloudhsm', 'cluster: pkcs11'), 'concurrency: 64', 'concurrency: 1'),
@@ -123,7 +124,8 @@ test('two copies that cannot be distinguished are reported, and neither is delet
   expect(await second.result).toMatchObject({ code: 0 });
 });
 
-test('a run that its operator stops twice waits for a resume, although workers are free', async () => {
+// CI has this kind of test in worker-command.long.test.ts.
+soakTest('a run that its operator stops twice waits for a resume, although workers are free', async () => {
   const fixture = await workerFixture(server);
   const hanging = fixture.withFaults('{ call: C_UnwrapKey, kind: latency, nth: 18, ms: 3600000 }');
   const owner = await fixture.startOwner(...hanging);
@@ -144,7 +146,8 @@ test('a run that its operator stops twice waits for a resume, although workers a
   await expectWhole(fixture);
 });
 
-test('a worker tries a wrong PIN only once, even after a restart, and once more with --retry-pin', async () => {
+// CI has this kind of test in bad-devices.long.test.ts.
+soakTest('a worker tries a wrong PIN only once, even after a restart, and once more with --retry-pin', async () => {
   const { dir: cwd, env, source } = softHsmMigration();
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   for (let n = 0; n < 20; n += 1) source.make({ type: 'aes', label: `payments-${n}`, id: Buffer.from(`id-${n}`) });

@@ -10,6 +10,7 @@ import { runCli } from '../../support/cli/cli-in-process.ts';
 import { changed } from '../../support/engine/engine-harness.ts';
 import { PostgresServer } from '../../support/hosts/postgres.ts';
 import { COUNT, DONE, expectWhole, LONG, RUN, SHORT, workerFixture } from '../../support/hosts/worker-fixture.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -54,26 +55,31 @@ test('the report of two machines is the same as the report of one machine, key b
   expect(await reportedKeys(dir, 'owner')).toEqual(await reportedKeys(copy, 'alone'));
 });
 
-test('a worker that is stopped returns its keys at once, and another one finishes the run of dead machines', async () => {
-  const fixture = await workerFixture(server);
-  const owner = await fixture.startOwner();
-  const stopped = await fixture.start('stopped', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 }).result;
-  expect(stopped.code, stopped.stderr).toBe(130);
-  expect(stopped.stderr).toContain('Other machines move the rest');
-  expect(stopped.stderr).not.toContain('bug');
-  expect(await fixture.database.query('SELECT is_owner FROM keyferry.holders')).toEqual([{ is_owner: true }]);
+// CI has this kind of test in sick-workers.long.test.ts.
+soakTest(
+  'a worker that is stopped returns its keys at once, and another one finishes the run of dead machines',
+  async () => {
+    const fixture = await workerFixture(server);
+    const owner = await fixture.startOwner();
+    const stopped = await fixture.start('stopped', ['worker'], LONG, { signal: 'SIGTERM', kind: 'item', nth: 3 })
+      .result;
+    expect(stopped.code, stopped.stderr).toBe(130);
+    expect(stopped.stderr).toContain('Other machines move the rest');
+    expect(stopped.stderr).not.toContain('bug');
+    expect(await fixture.database.query('SELECT is_owner FROM keyferry.holders')).toEqual([{ is_owner: true }]);
 
-  const signal = { signal: 'SIGKILL', kind: 'item', nth: 5 } as const;
-  expect(await fixture.start('killed', ['worker'], SHORT, signal).result).toMatchObject({ signal: 'SIGKILL' });
-  owner.child.kill('SIGKILL');
-  await owner.result;
-  await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
-  expect(lastJson(await fixture.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
-  await expectWhole(fixture);
-  const { stdout } = await runCli(['status', '--home', 'owner'], { cwd: fixture.migration.dir });
-  expect(stdout).toContain(`${hostname()} was lost`);
-  expect(stdout).toContain('No key needs your attention.');
-});
+    const signal = { signal: 'SIGKILL', kind: 'item', nth: 5 } as const;
+    expect(await fixture.start('killed', ['worker'], SHORT, signal).result).toMatchObject({ signal: 'SIGKILL' });
+    owner.child.kill('SIGKILL');
+    await owner.result;
+    await fixture.database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
+    expect(lastJson(await fixture.start('next', ['worker', '--once'], LONG).result)).toMatchObject(DONE);
+    await expectWhole(fixture);
+    const { stdout } = await runCli(['status', '--home', 'owner'], { cwd: fixture.migration.dir });
+    expect(stdout).toContain(`${hostname()} was lost`);
+    expect(stdout).toContain('No key needs your attention.');
+  },
+);
 
 test('a worker ends at a signal that arrives after its last key', async () => {
   const fixture = await workerFixture(server);

@@ -329,31 +329,35 @@ describe('from Vault to Vault', () => {
     ).toBe('c-decrypting c-decrypting:v2 c-decrypting:v3 c-hidden:v2 c-hidden:v3 c-trimmed c-trimmed:v3');
   });
 
-  test('a key gets each version once, although connections are cut and the run is killed between its versions', async () => {
-    const results = await oldKey('d-aes', {}, 'encrypt', 4);
-    let calls = 0;
-    const address = await server.proxy(async ({ url }, forward) => {
-      const answer = await forward();
-      if (!url.endsWith('d-aes/import_version')) return answer;
-      calls += 1;
-      if (calls === 1 || calls === 7) killed.child.kill('SIGKILL');
-      // The third call is in the middle of the second attempt, and the sixth call ends the third attempt.
-      return [1, 3, 6, 7, 8].includes(calls) ? null : answer;
-    });
-    const fixture = new Fixture({ source: OLD, target: behind(address) });
-    let killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: fixture.dir, env });
-    expect((await killed.result).signal).toBe('SIGKILL');
-    expect(await fixture.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
-    expect([calls, await versionsOf('d-aes')]).toEqual([6, 4]);
-    await expectValid(results);
+  // CI has this kind of test in crashes.long.test.ts.
+  soakTest(
+    'a key gets each version once, although connections are cut and the run is killed between its versions',
+    async () => {
+      const results = await oldKey('d-aes', {}, 'encrypt', 4);
+      let calls = 0;
+      const address = await server.proxy(async ({ url }, forward) => {
+        const answer = await forward();
+        if (!url.endsWith('d-aes/import_version')) return answer;
+        calls += 1;
+        if (calls === 1 || calls === 7) killed.child.kill('SIGKILL');
+        // The third call is in the middle of the second attempt, and the sixth call ends the third attempt.
+        return [1, 3, 6, 7, 8].includes(calls) ? null : answer;
+      });
+      const fixture = new Fixture({ source: OLD, target: behind(address) });
+      let killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: fixture.dir, env });
+      expect((await killed.result).signal).toBe('SIGKILL');
+      expect(await fixture.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
+      expect([calls, await versionsOf('d-aes')]).toEqual([6, 4]);
+      await expectValid(results);
 
-    // The first of three later versions arrives before a kill, and the reply to the second one is lost.
-    for (const _version of [5, 6, 7]) await server.call('POST', 'old/keys/d-aes/rotate');
-    killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: fixture.dir, env });
-    expect((await killed.result).signal).toBe('SIGKILL');
-    expect(await fixture.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
-    expect([calls, await versionsOf('d-aes')]).toEqual([9, 7]);
-  });
+      // The first of three later versions arrives before a kill, and the reply to the second one is lost.
+      for (const _version of [5, 6, 7]) await server.call('POST', 'old/keys/d-aes/rotate');
+      killed = startCli(['run', 'vault-to-vault', '--yes', '-i', 'prefix=d-'], { cwd: fixture.dir, env });
+      expect((await killed.result).signal).toBe('SIGKILL');
+      expect(await fixture.json('resume')).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
+      expect([calls, await versionsOf('d-aes')]).toEqual([9, 7]);
+    },
+  );
 });
 
 describe('a key that an application creates under the same name', () => {

@@ -10,7 +10,7 @@ import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { SimulatedDeks } from '../../support/files/kek-fixture.ts';
 import { NO_QUOTAS } from '../../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 
@@ -95,7 +95,8 @@ describe.each(
     GROUPS.map((keys) => ({ keys, names: keys.join(', ') })),
   ),
 )('keys with only $names', ({ keys }) => {
-  test('move to AWS KMS with escrow', async () => {
+  // CI has this kind of test in escrow.long.test.ts.
+  soakTest('move to AWS KMS with escrow', async () => {
     const fixture = new MigrationFixture(yubihsms('source', 'spare') + KMS);
     await generate(fixture, keys, true);
     await logIn(fixture, 'source', OLD, keys);

@@ -2,6 +2,8 @@
  * Much data on SoftHSM, re-encrypted by runs that are killed again and again: many small files, and a large one.
  * Afterwards every file decrypts to its old content with the new key. Node and openssl check that, with keys that the
  * test knows.
+ *
+ * CI has this kind of test in softhsm-reencryption.long.test.ts.
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -39,7 +41,6 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(fixture.dir, { recursive: true, force: true }));
 
-// In CI, the next test and softhsm-reencryption.long.test.ts kill such runs.
 soakTest('no file is lost or half written if the run is killed again and again', async () => {
   const random = seededRandom(11);
   for (let index = 0; index < FILES; index += 1) {

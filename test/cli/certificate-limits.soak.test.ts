@@ -1,4 +1,8 @@
-/** A CloudHSM cluster holds 60 certificates, and throttles the calls for them. */
+/**
+ * A CloudHSM cluster holds 60 certificates, and throttles the calls for them.
+ *
+ * CI has this kind of test in vendor-limits.long.test.ts.
+ */
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 

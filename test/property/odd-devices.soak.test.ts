@@ -1,4 +1,8 @@
-/** Searches pairs of odd devices for a plan that promises too much, refuses too much, or leaves something behind. */
+/**
+ * Searches pairs of odd devices for a plan that promises too much, refuses too much, or leaves something behind.
+ *
+ * CI has this kind of test in trials.long.test.ts.
+ */
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';

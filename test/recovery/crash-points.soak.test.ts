@@ -1,6 +1,8 @@
 /**
  * Stops a run of three keys at each write of its journal, and then cancels it, or continues it with an older journal.
  * At each stop, the test copies the state directory and both devices, as a power failure would leave them.
+ *
+ * CI has this kind of test in crashes.long.test.ts and lost-journal.long.test.ts.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,8 @@
-/** Leaves an HSM with `migrate`, `check`, `retire` and `evidence`, and without the name of a playbook. */
+/**
+ * Leaves an HSM with `migrate`, `check`, `retire` and `evidence`, and without the name of a playbook.
+ *
+ * CI has this kind of test in main-job-softhsm.long.test.ts.
+ */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,6 +2,8 @@
  * Moves keys into a KMS that throttles, returns outdated data and loses replies, while keyferry is killed again and
  * again. There must still be exactly one KMS key for each key. Fixed seeds decide the times and faults, so a failing
  * sequence can be repeated.
+ *
+ * CI has this kind of test in kms-foreign.long.test.ts and crashes.long.test.ts.
  */
 
 import { describe, expect, it } from 'vitest';
@@ -80,7 +82,6 @@ describe.each([
     expect(unknown.length).toBeGreaterThan(0);
   });
 
-  // In CI, only the route that has both secret keys and key pairs is killed.
   const define = route === 'cloudhsm-to-kms' ? it : soakTest;
   define('moves many keys once, although the run is killed again and again', async () => {
     const fixture = await newKmsFixture(route, many);

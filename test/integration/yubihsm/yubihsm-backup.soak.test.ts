@@ -2,6 +2,8 @@
  * Tests yubihsm-backup and yubihsm-restore from the command line. Exportable objects of one simulated YubiHSM arrive
  * unchanged on another one. All other objects are reported, and no file contains a secret. The test reads the content
  * of the devices from their state files.
+ *
+ * CI has this kind of test in recovery/yubihsm-backup.long.test.ts.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,9 @@
 /**
  * Migrations between devices on two other hosts, which real ssh servers play. The ssh program, the keyferry on the
  * other host and the engine are killed in turn. Afterwards every key must be there once, and nothing else.
+ *
+ * CI has this kind of test in remote-devices.long.test.ts, broken-connections.long.test.ts and
+ * host-recipes.long.test.ts.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -125,7 +128,6 @@ async function simulatedHosts(count: number) {
   return { at: { cwd: migration.dir, env: { PATH: hosts.path } }, namesOn };
 }
 
-// CI has the same kills with SoftHSM below.
 soakTest('a migration to CloudHSM moves each simulated key once, although processes are killed', async () => {
   const count = 60;
   const { at, namesOn } = await simulatedHosts(count);

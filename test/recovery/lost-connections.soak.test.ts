@@ -1,6 +1,8 @@
 /**
  * Kills runs and breaks the connection to the HSM while keys arrive on SoftHSM. Every key must arrive once, and the
  * journal must tell the truth.
+ *
+ * CI has this kind of test in kill.long.test.ts and faults.long.test.ts.
  */
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,6 +2,8 @@
  * Moves keys from a SoftHSM token to a simulated AWS KMS in another process, with the command line. Checks which keys
  * were moved, and that no key byte was ever in keyferry's own process, on its disk or on the screen. SoftHSM runs in a
  * child process, like every PKCS#11 module.
+ *
+ * CI has this kind of test in printed-rights.long.test.ts and kms-foreign.long.test.ts.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -2,6 +2,8 @@
  * Two people work on the same SoftHSM tokens from two state directories. Runs on one computer never bring the same
  * object twice. If they cannot see each other, the last run reports what exists twice, and so does every retry until
  * somebody has deleted the second copy.
+ *
+ * CI has this kind of test in overlapping-runs.long.test.ts.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

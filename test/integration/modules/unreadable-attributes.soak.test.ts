@@ -1,4 +1,8 @@
-/** Migrations from and to modules that cannot read some attributes of any key. */
+/**
+ * Migrations from and to modules that cannot read some attributes of any key.
+ *
+ * CI has this kind of test in softhsm-vendors.long.test.ts.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

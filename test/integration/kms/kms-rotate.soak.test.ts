@@ -1,6 +1,8 @@
 /**
  * Rotates KMS keys in another process, over HTTP, and stops or disturbs the run at the switch to the new material.
  * AWS's SDKs for Python and JavaScript look at the result, without keyferry's code.
+ *
+ * CI has this kind of test in crashes.long.test.ts and kms-rotated-proof.long.test.ts.
  */
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,8 @@
 /**
  * A machine dies inside CreateKey. Another one finds out whether KMS has created the key, and reads only keys that the
  * journal does not know.
+ *
+ * CI has this kind of test in shared-journal.long.test.ts.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type CliOptions, lastJson, type RunningCli, startCli, untilStopped } from '../../support/cli/built-cli.ts';

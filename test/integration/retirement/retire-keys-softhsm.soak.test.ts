@@ -1,6 +1,8 @@
 /**
  * Retires old keys on SoftHSM in three steps, and tries the first two on NSS. What the keys can do is read with PKCS#11
  * calls of the test, not with keyferry: after each step, after a rollback, and at last when the keys are gone.
+ *
+ * CI has this kind of test in retire-keys.long.test.ts and main-job-softhsm.long.test.ts.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';

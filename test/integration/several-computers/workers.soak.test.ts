@@ -2,6 +2,8 @@
  * Four workers drain a run while processes are killed, one is stopped for longer than its lease, and the database
  * restarts. The journal is in PostgreSQL, and state directories play the computers. Keys are counted through PKCS#11
  * and the API of KMS, without keyferry.
+ *
+ * CI has this kind of test in worker-command.long.test.ts and sick-workers.long.test.ts.
  */
 import { rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -162,7 +164,7 @@ test('several workers move keys between SoftHSM tokens', async () => {
   expect(names(source.seeFinished())).toEqual(before);
 });
 
-// This takes 20 minutes of CPU time. CI has the test above, and workers with KMS below and in workers-kms.long.test.ts.
+// This takes 20 minutes of CPU time.
 soakTest(
   'several workers move keys into KMS',
   async () => {

@@ -1,4 +1,8 @@
-/** A whole migration between two real Vaults that limit their rates, with kills and a rotation in between. */
+/**
+ * A whole migration between two real Vaults that limit their rates, with kills and a rotation in between.
+ *
+ * CI has this kind of test in vault.test.ts.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../../support/cli/built-cli.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';

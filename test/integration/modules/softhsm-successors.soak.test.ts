@@ -1,6 +1,8 @@
 /**
  * Successors on SoftHSM: new keys that can do what the old ones could, and that are generated once, however often
  * somebody asks.
+ *
+ * CI has this kind of test in main-job-softhsm.long.test.ts.
  */
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,6 @@
+/**
+ * CI has this kind of test in migration.long.test.ts and follow-next.long.test.ts.
+ */
 import { test } from 'vitest';
 import { playWholeMigration } from '../support/migration/whole-migration.ts';
 import { sized } from '../support/runner/sizes.ts';

@@ -1,4 +1,8 @@
-/** Backs up a SoftHSM token into a folder, for a spare HSM and for custodians, and restores the keys from there. */
+/**
+ * Backs up a SoftHSM token into a folder, for a spare HSM and for custodians, and restores the keys from there.
+ *
+ * CI has this kind of test in hsm-backup.long.test.ts and backup-versions.long.test.ts.
+ */
 import { execFileSync } from 'node:child_process';
 import { createCipheriv, createPrivateKey } from 'node:crypto';
 import { copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';

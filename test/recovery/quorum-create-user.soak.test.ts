@@ -1,6 +1,8 @@
 /**
  * Tests the playbook quorum-create-user when officers sign late, sign again, or do not sign. The openssl program signs
  * the requests of the run.
+ *
+ * CI has this kind of test in approval-runs.long.test.ts and playbook-runs.long.test.ts.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
