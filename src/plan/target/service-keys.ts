@@ -64,7 +64,11 @@ async function tiesOfWork(
     const prepared = arrivalsOn(target, origin).find(({ locator }) => isPreparedKey(origin, locator.id));
     if (prepared !== undefined) return { preparedKey: prepared.locator.id };
   }
-  return tiesOf(cell, entry, entry && arrival && (await recordedKeyOf({ source, record, entry, arrival }, context)));
+  return tiesOf(
+    cell,
+    entry,
+    entry && arrival && (await recordedKeyOf({ source, record, entry, arrival, cell }, context)),
+  );
 }
 
 function tiesOf(cell: string | undefined, entry: KeyEntry | undefined, recorded: RecordedKey | undefined): Ties {
@@ -85,6 +89,7 @@ interface RecordedArrival {
   readonly record: KeyRecord;
   readonly entry: KeyEntry;
   readonly arrival: Arrival;
+  readonly cell: string | undefined;
 }
 
 async function recordedKeyOf(recorded: RecordedArrival, context: PreviewContext): Promise<RecordedKey> {
@@ -93,14 +98,17 @@ async function recordedKeyOf(recorded: RecordedArrival, context: PreviewContext)
   return label === recorded.record.locator.label ? key : { ...key, formerLabel: label };
 }
 
-/** The device is asked only if neither a check value nor a later comparison would notice other material. */
+/** The device is asked only if there is a doubt, or if neither a check value nor a comparison would raise one. */
 async function recognitionOf(
-  { source, record, entry, arrival }: RecordedArrival,
+  { source, record, entry, arrival, cell }: RecordedArrival,
   context: PreviewContext,
 ): Promise<Recognition> {
   const { salt, playbook } = context;
-  const isBlind = record.kcv === null && arrival.kind !== 'successor' && !isComparable(record, context);
-  const isDoubtful = isBlind || locatorName(entry.locator) !== locatorName(record.locator);
+  const isRedirected = cell !== undefined && keyIdInCell(cell, entry) !== arrival.locator.id;
+  const isDisputed = isRedirected || arrival.state === 'lost' || entry.objection?.finding === 'other-key';
+  const isBlind = record.kcv === null && !isComparable(record, context);
+  const isRenamed = locatorName(entry.locator) !== locatorName(record.locator);
+  const isDoubtful = isRenamed || (arrival.kind !== 'successor' && (isBlind || isDisputed));
   const mayAsk = isDoubtful && salt !== null && fixesUsage(playbook.each);
   const key = mayAsk ? new KnownKey(source, record, entry, Buffer.from(salt).toString('hex')) : undefined;
   return recogniseKey(entry, record, await key?.wasSourceOf(arrival));
