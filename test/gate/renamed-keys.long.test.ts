@@ -92,7 +92,7 @@ test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
   expect(await fixture.labels('source', 'key.sign || key.encrypt')).toEqual([]);
 });
 
-test('a key that cannot prove its new name stays, until a rollback lets it give its proof', async () => {
+test('a key that cannot prove its new name stays, until a rollback lets it give its proof, and can then be destroyed', async () => {
   const fixture = await converted();
   await fixture.migrate(0, '--cut-over');
   const runs = [await fixture.retire(0, 1), await fixture.retire(0, 2)].map((step) => step.runs[0]?.run ?? '');
@@ -105,7 +105,13 @@ test('a key that cannot prove its new name stays, until a rollback lets it give 
   expect(await fixture.labels('target')).toEqual(['inbox', 'mail', 'orders']);
 
   for (const run of runs.toReversed()) await fixture.json(0, 'rollback', run, '--yes');
-  expect(await check(fixture)).toContain('source can go');
+  await fixture.retire(0, 1);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  expect(await fixture.labels('source')).toEqual([]);
+  expect(work(await fixture.migrate(0))).toEqual({});
 });
 
 test('after a rotation by label, the file stays with the renamed key, and the new key inherits nothing', async () => {
