@@ -13,6 +13,7 @@ export const PARTS_OF_LAWS = 4;
 
 export const SHARDS: readonly Shard[] = [
   ...Array.from({ length: PARTS_OF_LAWS }, (_, part) => ({ name: `laws-${part + 1}`, files: ROWS_OF_LAWS, part })),
+  { name: 'names', files: /^sequences\/names\// },
   { name: 'sequences', files: /^sequences\// },
   { name: 'crashes', files: /^recovery\/(crashes|playbook-trials)/ },
   { name: 'recovery', files: /^recovery\// },

@@ -65,11 +65,11 @@ export interface DeviceContents {
 export const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 const labelOf = (object: PackedObject): string => Buffer.from(object.value(CKA.LABEL) ?? []).toString();
-const liveObjects = (stateDir: string): readonly PackedObject[] =>
+export const liveObjects = (stateDir: string): readonly PackedObject[] =>
   objectsIn(stateDir).filter(({ isDeleted }) => !isDeleted);
 
 /** A single HSM has its serial number in a file, and a cluster has it in its record. */
-function serialIn(stateDir: string): string {
+export function serialIn(stateDir: string): string {
   const path = join(stateDir, 'serial');
   if (existsSync(path)) return readFileSync(path, 'utf8').trim();
   const cluster = new ClusterStore(stateDir, () => {
@@ -89,32 +89,33 @@ export const privateKeyOf = (pkcs8: Uint8Array): KeyObject =>
 export const materialOf = (key: KeyObject): string =>
   Buffer.from(key.export({ format: 'jwk' }).d ?? '', 'base64url').toString('hex');
 
+/** Returns undefined unless the object is a secret key or a private key. */
+export function deviceKeyOf(object: PackedObject, certified: readonly KeyObject[] = []): DeviceKey | undefined {
+  const common = {
+    label: labelOf(object),
+    uses: (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0),
+    ciphers: ['aes-cbc', 'aes-cbc-nopad', 'aes-gcm'],
+    isExportable: (object.flags & FLAG.EXTRACTABLE) !== 0,
+    hasFixedUses: (object.flags & FLAG.MODIFIABLE) === 0,
+  } as const;
+  if (object.class === CKO.SECRET_KEY)
+    return { ...common, material: hex(object.material), publicKey: null, isCertified: false };
+  if (object.class !== CKO.PRIVATE_KEY) return undefined;
+  const privateKey = privateKeyOf(object.material);
+  const publicKey = createPublicKey(privateKey);
+  const isCertified = certified.some((each) => each.equals(publicKey));
+  // A token can give an EC key CKA_DECRYPT and CKA_UNWRAP by default, although no mechanism uses them.
+  const uses = common.uses.filter((use) => use === 'sign' || privateKey.asymmetricKeyType !== 'ec');
+  const rsa = object.keyType === CKK.RSA && ({ rsa: privateKey, ciphers: ['rsa-pkcs1', 'rsa-oaep-sha256'] } as const);
+  return { ...common, ...rsa, uses, material: materialOf(privateKey), publicKey, isCertified };
+}
+
 export function readHsm(stateDir: string): DeviceContents {
   const all = liveObjects(stateDir);
   const certified = all
     .filter((object) => object.class === CKO.CERTIFICATE)
     .map(({ material }) => new X509Certificate(material).publicKey);
-  const keys = all.flatMap((object): DeviceKey[] => {
-    const label = labelOf(object);
-    if (!label.startsWith(PREFIX)) return [];
-    const common = {
-      label,
-      uses: (Object.keys(USES) as Use[]).filter((use) => (object.flags & USES[use]) !== 0),
-      ciphers: ['aes-cbc', 'aes-cbc-nopad', 'aes-gcm'],
-      isExportable: (object.flags & FLAG.EXTRACTABLE) !== 0,
-      hasFixedUses: (object.flags & FLAG.MODIFIABLE) === 0,
-    } as const;
-    if (object.class === CKO.SECRET_KEY)
-      return [{ ...common, material: hex(object.material), publicKey: null, isCertified: false }];
-    if (object.class !== CKO.PRIVATE_KEY) return [];
-    const privateKey = privateKeyOf(object.material);
-    const publicKey = createPublicKey(privateKey);
-    const isCertified = certified.some((each) => each.equals(publicKey));
-    // A token can give an EC key CKA_DECRYPT and CKA_UNWRAP by default, although no mechanism uses them.
-    const uses = common.uses.filter((use) => use === 'sign' || privateKey.asymmetricKeyType !== 'ec');
-    const rsa = object.keyType === CKK.RSA && ({ rsa: privateKey, ciphers: ['rsa-pkcs1', 'rsa-oaep-sha256'] } as const);
-    return [{ ...common, ...rsa, uses, material: materialOf(privateKey), publicKey, isCertified }];
-  });
+  const keys = all.flatMap((object) => (labelOf(object).startsWith(PREFIX) && deviceKeyOf(object, certified)) || []);
   const objects = all
     .filter((object) => object.class === CKO.DATA)
     .map((object) => ({ label: labelOf(object), content: hex(object.material) }));

@@ -31,10 +31,12 @@ const ASKING = ['run', 'rollback', 'retry', 'cancel'];
 const wordsOf = (command: string): readonly string[] =>
   [...command.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? '');
 
-export class Operator {
-  readonly #referee: Referee;
+type Judge = Pick<Referee, 'fixture' | 'keyferry'>;
 
-  constructor(referee: Referee) {
+export class Operator {
+  readonly #referee: Judge;
+
+  constructor(referee: Judge) {
     this.#referee = referee;
   }
 

@@ -12,6 +12,7 @@ import { falseSwitchOffs, rememberStatements } from './working-keys.ts';
 
 type ViolationKind =
   | 'loss'
+  | 'doubled-key'
   | 'unplanned'
   | 'false-clearance'
   | 'false-overview'

@@ -41,7 +41,10 @@ interface Store {
 
 const PLAIN_KEY = { ciphers: [], isExportable: false, publicKey: null, isCertified: false } as const;
 
-function using<Opened extends { close(): void }, Result>(opened: Opened, use: (opened: Opened) => Result): Result {
+export function using<Opened extends { close(): void }, Result>(
+  opened: Opened,
+  use: (opened: Opened) => Result,
+): Result {
   try {
     return use(opened);
   } finally {
@@ -54,7 +57,7 @@ const simulated =
   (state: string) => ({ adapter, driver: 'simulated', state, ...more });
 
 /** Vault and AWS KMS keep a key in base64, and its type decides its uses. They read only their own ciphertexts. */
-function serviceKey(label: string, base64: string, type: KeySpec['type']): DeviceKey {
+export function serviceKey(label: string, base64: string, type: KeySpec['type']): DeviceKey {
   const bytes = Buffer.from(base64, 'base64');
   if (type !== 'ec')
     return { ...PLAIN_KEY, label, material: hex(bytes), uses: type === 'aes' ? ['encrypt', 'decrypt'] : ['sign'] };

@@ -3,7 +3,7 @@ import { createPublicKey, type KeyObject, randomBytes, X509Certificate } from 'n
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { type CapabilityName, capabilityMask, hasCapability } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { OBJECT_TYPE, ORIGIN } from '../../src/adapters/yubihsm/wire/objects.ts';
-import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
+import { DeviceState, objectKey, type StoredObject } from '../../src/simulators/yubihsm/device-state.ts';
 import { generateAsymmetric } from '../../src/simulators/yubihsm/key-material.ts';
 import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { setAudit, sign } from '../support/yubihsm/working-keys.ts';
@@ -20,7 +20,7 @@ const USES: readonly (readonly [Use, CapabilityName])[] = [
 /** The length of an AES key. An EC key has three such parts: its private number, and the coordinates of its point. */
 const KEY_BYTES = 32;
 
-function inState<Result>(dir: string, use: (state: DeviceState) => Result): Result {
+export function inState<Result>(dir: string, use: (state: DeviceState) => Result): Result {
   const state = new DeviceState(dir);
   try {
     return use(state);
@@ -35,27 +35,31 @@ function publicKeyIn(material: Uint8Array): KeyObject {
   return createPublicKey({ format: 'jwk', key: { kty: 'EC', crv: 'P-256', x, y } });
 }
 
+export const isApplicationKey = ({ type, label }: StoredObject): boolean =>
+  type !== OBJECT_TYPE.opaque && Buffer.from(label).toString().startsWith(PREFIX);
+
+export function yubiHsmKeyOf(object: StoredObject, certified: readonly KeyObject[] = []): DeviceKey {
+  const { type, label, material, capabilities } = object;
+  const publicKey = type === OBJECT_TYPE['asymmetric-key'] ? publicKeyIn(material) : null;
+  return {
+    label: Buffer.from(label).toString(),
+    material: hex(material.subarray(0, KEY_BYTES)),
+    uses: USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
+    ciphers: ['aes-cbc', 'aes-cbc-nopad'],
+    isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
+    hasFixedUses: true,
+    publicKey,
+    isCertified: certified.some((each) => publicKey?.equals(each)),
+  };
+}
+
 export function readYubiHsm(dir: string): Pick<DeviceContents, 'keys' | 'logins'> {
   return inState(dir, ({ objects }) => {
     const all = [...objects.values()];
     const certified = all
       .filter(({ algorithm }) => algorithm === ALGORITHM['opaque-x509-certificate'])
       .map(({ material }) => new X509Certificate(material).publicKey);
-    const keys = all
-      .filter(({ type, label }) => type !== OBJECT_TYPE.opaque && Buffer.from(label).toString().startsWith(PREFIX))
-      .map(({ type, label, material, capabilities }): DeviceKey => {
-        const publicKey = type === OBJECT_TYPE['asymmetric-key'] ? publicKeyIn(material) : null;
-        return {
-          label: Buffer.from(label).toString(),
-          material: hex(material.subarray(0, KEY_BYTES)),
-          uses: USES.flatMap(([use, capability]) => (hasCapability(capabilities, capability) ? use : [])),
-          ciphers: ['aes-cbc', 'aes-cbc-nopad'],
-          isExportable: hasCapability(capabilities, 'exportable-under-wrap'),
-          hasFixedUses: true,
-          publicKey,
-          isCertified: certified.some((each) => publicKey?.equals(each)),
-        };
-      });
+    const keys = all.filter(isApplicationKey).map((object) => yubiHsmKeyOf(object, certified));
     const logins = all.filter(({ type }) => type === OBJECT_TYPE['authentication-key']).map(({ id }) => id);
     return { keys, logins };
   });
@@ -68,7 +72,7 @@ export function deleteFromYubiHsm(dir: string, label: string): void {
   });
 }
 
-const idOf = ({ id }: KeySpec): number => Number.parseInt(`01${id}`, 16);
+const idOf = ({ id }: KeySpec): number => Number.parseInt(id.padStart(4, '01'), 16);
 
 export async function generateInYubiHsm(dir: string, label: string, spec: KeySpec): Promise<void> {
   // A new device gets its serial number and its authentication key when it is first opened.
@@ -86,10 +90,12 @@ export async function generateInYubiHsm(dir: string, label: string, spec: KeySpe
     capabilities: capabilityMask(spec.isExportable ? [...uses, 'exportable-under-wrap'] : uses),
     delegated: 0n,
     domains: 1,
-    sequence: 0,
     origin: ORIGIN.generated,
   };
-  inState(dir, (state) => state.commit([{ kind: 'put', object }]));
+  inState(dir, (state) => {
+    const sequence = (state.sequences.get(objectKey(object.type, object.id)) ?? -1) + 1;
+    state.commit([{ kind: 'put', object: { ...object, sequence } }]);
+  });
 }
 
 const FACTORY_LOGIN = 1;

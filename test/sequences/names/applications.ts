@@ -1,0 +1,117 @@
+/**
+ * The applications of the old keys. Each looks up its key in the mapping, searches the new device in its own way, and
+ * then decrypts or signs. The functions return what is wrong, in sentences.
+ */
+import { readersOf } from '../listed-files.ts';
+import { isSameName, type NamedKey } from './named-key.ts';
+import { CONTENT, FILE } from './papers.ts';
+import { isPair, type OldKey, standsFor, type World } from './world.ts';
+
+/** A row of `report --all --format mapping`. */
+export type MappingRow = Readonly<
+  Record<'label' | 'class' | 'old_id' | 'new_label' | 'new_id' | 'alias' | 'arn' | 'old_pkcs11_label', string>
+>;
+
+interface Way {
+  readonly name: string;
+  /** Says which other old keys the application has always found too. Then it cannot have searched in this way. */
+  readonly isAmbiguous?: (old: OldKey, other: OldKey) => boolean;
+  /** True if the consent `name` says that no application searches in this way. */
+  readonly isByLabel?: true;
+  readonly finds: (key: NamedKey, row: MappingRow) => boolean;
+}
+
+const ON_TOKENS: readonly Way[] = [
+  {
+    name: 'label',
+    isByLabel: true,
+    isAmbiguous: (old, other) => old.name.label === other.name.label,
+    finds: ({ label }, row) => label === row.new_label,
+  },
+  {
+    name: 'id',
+    isAmbiguous: (old, other) => old.name.id === other.name.id,
+    finds: ({ id }, row) => id === row.new_id,
+  },
+  { name: 'label and id', finds: (key, row) => isSameName(key, { label: row.new_label, id: row.new_id }) },
+];
+
+const IN_KMS: readonly Way[] = [
+  {
+    name: 'alias',
+    isByLabel: true,
+    isAmbiguous: (old, other) => old.name.label === other.name.label,
+    finds: ({ aliases = [] }, row) => aliases.includes(row.alias),
+  },
+  { name: 'ARN', finds: ({ id }, row) => row.arn.endsWith(`:key/${id}`) },
+];
+
+const inWords = ({ name }: OldKey): string => `${name.label} (id ${name.id})`;
+
+/** The owner of an application knows the present name of its key, and looks for a former one if that has no row. */
+function rowsOf(old: OldKey, mapping: readonly MappingRow[]): readonly MappingRow[] {
+  const rows = mapping.filter((row) => row.class === (isPair(old) ? 'private' : 'secret'));
+  if (old.pkcs11Label !== undefined) return rows.filter((row) => row.old_pkcs11_label === old.pkcs11Label);
+  const named = [old.name, ...old.formerNames.toReversed()].map((name) =>
+    rows.filter((row) => isSameName(name, { label: row.label, id: row.old_id })),
+  );
+  return named.find((each) => each.length > 0) ?? [];
+}
+
+export function failuresOf(world: World, old: OldKey, mapping: readonly MappingRow[]): readonly string[] {
+  const rows = rowsOf(old, mapping);
+  if (rows.length === 0) return [`The mapping has no row for ${inWords(old)}.`];
+  const keys = world.keys('target').filter(({ publicKey }) => (publicKey !== null) === isPair(old));
+  const others = world.oldKeys.filter((other) => other !== old && isPair(other) === isPair(old));
+  const ways = (world.hasKms ? IN_KMS : ON_TOKENS)
+    .filter(({ isByLabel }) => !(isByLabel && world.facts.searchesById))
+    .filter(({ isAmbiguous }) => !others.some((other) => isAmbiguous?.(old, other)));
+  const failures = rows.flatMap((row) =>
+    ways.flatMap(({ name, finds }) => {
+      const failure = whyUseless(
+        world,
+        old,
+        keys.filter((key) => finds(key, row)),
+      );
+      return failure === null ? [] : [`The application of ${inWords(old)} searches by ${name}, and ${failure}.`];
+    }),
+  );
+  const failure = byPublicLabel(world, old, keys, mapping);
+  if (failure === null) return failures;
+  return [...failures, `The application of ${inWords(old)} searches by the label of the public key, and ${failure}.`];
+}
+
+/** The application finds the public key, and then the private key with the same id. */
+function byPublicLabel(
+  world: World,
+  old: OldKey,
+  keys: readonly NamedKey[],
+  mapping: readonly MappingRow[],
+): string | null {
+  const { publicLabel } = old;
+  if (publicLabel === undefined || world.facts.searchesById) return null;
+  if (world.oldKeys.some((other) => other !== old && other.publicLabel === publicLabel)) return null;
+  const row = mapping.findLast((each) => each.class === 'public' && each.label === publicLabel);
+  // A name in the column new-label is for both halves.
+  const label = row?.new_label ?? (world.rowOf(old)?.newLabel || publicLabel);
+  const [found, ...more] = world.publicKeys('target').filter((key) => key.label === label);
+  if (found === undefined || more.length > 0)
+    return `finds ${found === undefined ? 'no' : more.length + 1} public keys`;
+  const halves = keys.filter(({ id }) => id === found.id);
+  const isVerified = halves.every(({ publicKey }) => publicKey?.equals(found.key));
+  return whyUseless(world, old, halves) ?? (isVerified ? null : 'cannot verify its signature');
+}
+
+function whyUseless(world: World, old: OldKey, [key, ...more]: readonly NamedKey[]): string | null {
+  if (key === undefined) return 'finds no key';
+  if (more.length > 0) return `finds ${more.length + 1} keys`;
+  if (!standsFor(key, old)) return 'finds another key';
+  const lost = (isPair(old) ? (['sign'] as const) : (['encrypt', 'decrypt'] as const)).find(
+    (use) => !key.uses.includes(use),
+  );
+  if (lost !== undefined) return `cannot ${lost}`;
+  const hasFile = world.facts.oldKeys[world.facts.file?.key ?? -1] === old;
+  return hasFile && readersOf(world.fixture.dir, FILE, CONTENT, [key]).inPlace.length === 0
+    ? 'cannot decrypt its file'
+    : null;
+}

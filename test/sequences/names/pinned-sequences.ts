@@ -1,0 +1,29 @@
+/** The sequences about names that have once failed. */
+import type { NameSequence } from './jobs.ts';
+
+interface Pinned extends NameSequence {
+  readonly name: string;
+}
+
+const pin = (name: string, job: NameSequence['job'], start: number, ...steps: readonly string[]): Pinned => ({
+  name,
+  job,
+  habit: 'rename',
+  start,
+  steps,
+});
+
+/** CI plays these. Direct tests cover the kinds of the others. */
+export const IN_CI: readonly Pinned[] = [
+  pin('a secret gets a second name between two waves', 'copies', 1, 'second-name source aes'),
+  pin('a replaced key is relabelled after step 1', 'mixed', 3, 'relabel source fixed-aes'),
+];
+
+export const ONLY_IN_SOAK: readonly Pinned[] = [
+  pin('a foreign key has the label of a copy', 'copies', 0, 'foreign-label target aes'),
+  pin('the public key of a replaced pair has a label of its own', 'successors', 0),
+  pin('a key is relabelled while its file waits for the cut-over', 'mixed', 1, 'relabel source fixed-aes'),
+  pin('the new HSM is restored after the cut-over', 'mixed', 2, 'restore target aes'),
+  pin('an alias is moved to a foreign key', 'kms', 1, 'foreign-label target aes'),
+  pin('a KMS key loses its tags', 'kms', 1, 'untag target aes'),
+];

@@ -1,0 +1,193 @@
+/** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
+import { rmSync } from 'node:fs';
+import type { Operator } from '../operator.ts';
+import { KEYS } from '../themes.ts';
+import { renameOldKey } from './accidents.ts';
+import type { Habit } from './jobs.ts';
+import { aliasFor, changeTags, pointAlias } from './kms.ts';
+import { isSameName, type NamedKey, publicLabelFor } from './named-key.ts';
+import { listKey, writeManifest, writePapers } from './papers.ts';
+import { relabelPublicKey, switchOn } from './token.ts';
+import { isPair, type OldKey, standsFor, type World } from './world.ts';
+
+interface Scene {
+  readonly world: World;
+  readonly operator: Operator;
+  readonly habit: Habit;
+  readonly screen: string;
+}
+
+/** A line of a screen about one old key. */
+interface Complaint extends Scene {
+  readonly old: OldKey;
+  readonly line: string;
+}
+
+/** A remedy returns what the operator has done, or null if it has found nothing to do. */
+type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
+
+const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
+
+const FOR_SCREENS: readonly Remedy<Scene>[] = [
+  [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
+  [/files\.csv:\d+|in files\.csv/, correctManifest],
+  [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
+  [/under trust|statement about trust/, stateTrust],
+  [/in other words|[Tt]ake step 2 again/, stateAgain],
+];
+
+const FOR_KEYS: readonly Remedy<Complaint>[] = [
+  [/if (?:its|all) applications search by id, add name/, consent],
+  [/(alias\/\S+) on target names another key .*?point it to the key (\S+) again/, pointBack],
+  [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
+  [/it may be the .*renamed, but it cannot prove that|give it that name again/, clearDoubt],
+  [/new-label/, chooseName],
+  [/rename (?:that key|one of them)/, renameRivals],
+  [/switch (?:these|the) uses on again/, switchOnAgain],
+];
+
+/** Returns false if the screen has asked for nothing that the operator can do. */
+export async function applyRemedies(scene: Scene): Promise<boolean> {
+  const { world, operator, screen } = scene;
+  const done = FOR_SCREENS.flatMap(([words, act]) =>
+    [...screen.matchAll(new RegExp(words, 'g'))]
+      .slice(0, words.global ? undefined : 1)
+      .map((match) => act(scene, match)),
+  );
+  for (const old of world.oldKeys) done.push(answerFor({ ...scene, old }));
+  const steps = done.filter((step) => step !== null);
+  world.fixture.transcript.push(...steps);
+  writePapers(world);
+  const [rollback] = ROLLBACK.exec(screen) ?? [];
+  if (steps.length > 0 || rollback === undefined) return steps.length > 0;
+  await operator.type('home', rollback.split(' ').slice(1));
+  return true;
+}
+
+/** Takes the first remedy that a block of the plan or a row of the check offers for this key. */
+function answerFor(about: Omit<Complaint, 'line'>): string | null {
+  const { label, id } = about.old.name;
+  const isAbout = new RegExp(`^\\s*(?:Blocked: [^(]*\\((?:[^)]*, )?${label}[,)]|${label} +${id} )`);
+  const lines = about.screen.split('\n').filter((line) => isAbout.test(line));
+  for (const [words, act] of FOR_KEYS)
+    for (const line of lines) {
+      const match = words.exec(line);
+      const step = match && act({ ...about, line }, match);
+      if (step !== null) return step;
+    }
+  return null;
+}
+
+/** Returns the step if it has changed the value. */
+function changing(value: () => unknown, step: string, change: () => void): string | null {
+  const before = JSON.stringify(value());
+  change();
+  return JSON.stringify(value()) === before ? null : step;
+}
+
+function correctList({ world }: Scene): string | null {
+  return changing(
+    () => [...(world.facts.rows ?? [])],
+    'give each key a row with its present name',
+    () => {
+      for (const old of world.oldKeys) listKey(world, old);
+    },
+  );
+}
+
+function correctManifest({ world }: Scene): string | null {
+  const { file, oldKeys } = world.facts;
+  const old = oldKeys[file?.key ?? -1];
+  if (file === null || old === undefined) return null;
+  const cell = world.sharesLabel(old) ? old.name.id : old.name.label;
+  if (cell === file.cell) return null;
+  file.cell = cell;
+  writeManifest(world);
+  return `write ${cell} into the manifest`;
+}
+
+function discard(_scene: Scene, [, path = '']: RegExpExecArray): string {
+  rmSync(path, { force: true });
+  return `discard ${path}`;
+}
+
+function stateTrust(scene: Scene): string | null {
+  const { world } = scene;
+  const replaced = world.oldKeys.filter((old) => isPair(old) && !KEYS[old.kind].isExportable);
+  return changing(
+    () => world.facts.trusted,
+    'name each replaced pair under trust',
+    () => {
+      world.facts.trusted = replaced.map((old) => (world.sharesLabel(old) ? old.name.id : old.name.label));
+    },
+  );
+}
+
+function stateAgain({ world }: Scene): string {
+  world.facts.ticket += 1;
+  return 'make the statements again';
+}
+
+function consent({ world, habit }: Complaint): string | null {
+  if (habit !== 'consent' || world.facts.searchesById) return null;
+  world.facts.searchesById = true;
+  return 'add name to allow_lost';
+}
+
+function pointBack({ world }: Complaint, [, alias = '', id = '']: RegExpExecArray): string {
+  pointAlias(world.fixture.path('target'), alias, id);
+  return `point ${alias} to ${id}`;
+}
+
+function giveUp({ world, line }: Complaint): string | null {
+  const key = world.keys('target').find(({ id }) => line.includes(id));
+  if (key === undefined || world.oldKeys.some((old) => standsFor(key, old))) return null;
+  changeTags(world.fixture.path('target'), key.id, (tags) => [...tags, ['keyferry:given-up', 'yes']]);
+  return `give up ${key.id}`;
+}
+
+/** keyferry cannot tell whether a key is a recorded one, but the operator knows it. */
+function clearDoubt({ world, habit, old, line }: Complaint): string | null {
+  const former = old.formerNames.find(({ label, id }) => line.includes(`"${label}" (id ${id})`));
+  const isFree = !world.oldKeys.some((other) => former !== undefined && isSameName(other.name, former));
+  if (former !== undefined && (habit !== 'rename' || !isFree) && ROLLBACK.test(line)) return null;
+  const name = former ?? world.newName('payments-other');
+  const step = `rename ${old.name.label} on the source to ${name.label} (id ${name.id})`;
+  renameOldKey(world, old, name);
+  return step;
+}
+
+function chooseName(complaint: Complaint): string | null {
+  const { world, habit, old, line } = complaint;
+  if (habit === 'rename' && line.includes('rename that key')) return null;
+  // A block names only labels, which several old keys may share.
+  if (world.onTarget(old).length > 0 && world.sharesLabel(old)) return null;
+  const { label, id } = world.newName('payments-new');
+  listKey(world, old, { newLabel: label, newId: world.hasKms ? '' : id });
+  return `give ${old.name.label} the new label ${label}`;
+}
+
+/** Renames each key that is in the way of the copy or successor, together with its public key. */
+function renameRivals({ world, old }: Complaint): string | null {
+  const [own] = world.onTarget(old);
+  const wanted = own?.label ?? (world.rowOf(old)?.newLabel || old.name.label);
+  const publicRivals = world.publicKeys('target').filter(({ label }) => label === old.publicLabel);
+  const hasPublicLabel = ({ publicKey }: NamedKey): boolean => publicRivals.some(({ key }) => publicKey?.equals(key));
+  const hasLabel = ({ label, publicKey }: NamedKey): boolean =>
+    label === (world.hasKms ? aliasFor(wanted) : wanted) && (publicKey !== null) === isPair(old);
+  const rivals = world.keys('target').filter((key) => !standsFor(key, old) && (hasLabel(key) || hasPublicLabel(key)));
+  const dir = world.fixture.path('target');
+  for (const key of rivals) {
+    const name = world.newName('payments-aside');
+    if (hasPublicLabel(key)) relabelPublicKey(dir, key, publicLabelFor(name.label));
+    world.store('target').rename(dir, key, name);
+  }
+  return rivals.length === 0 ? null : `rename what has the name of ${old.name.label} on the target`;
+}
+
+function switchOnAgain({ world, old }: Complaint): string | null {
+  const key = world.onSource(old);
+  if (key === undefined) return null;
+  switchOn(world.fixture.path('source'), key);
+  return `switch on ${key.label}`;
+}

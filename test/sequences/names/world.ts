@@ -1,0 +1,127 @@
+/** What has really happened to the keys and their names. Nothing in it comes from an answer of keyferry. */
+import { existsSync } from 'node:fs';
+import type { Device, Fixture } from '../fixture.ts';
+import type { StoreKind } from '../stores.ts';
+import { KEYS, type KeyName } from '../themes.ts';
+import { kms } from './kms.ts';
+import { isSameName, type Name, type NamedKey, type NamedStore, type PublicKey } from './named-key.ts';
+import { token } from './token.ts';
+import { yubiHsm } from './yubihsm.ts';
+
+/** A key of the old device. Applications need it until an accident deletes it, and also after its retirement. */
+export interface OldKey {
+  readonly kind: KeyName;
+  readonly material: string;
+  name: Name;
+  readonly formerNames: Name[];
+  /** Only for a pair on a token. */
+  publicLabel: string | undefined;
+  /** The label in the meta object of a key on a YubiHSM. Its application knows no other name. */
+  pkcs11Label?: string;
+  /** The materials of the keys that keyferry has generated for it. */
+  readonly successors: string[];
+  isDeleted: boolean;
+}
+
+export interface Row {
+  label: string;
+  /** Empty, unless the label is not enough. */
+  id: string;
+  wave: string;
+  newLabel: string;
+  newId: string;
+}
+
+/** It is plain data, so that a snapshot can keep it. */
+export interface Facts {
+  readonly oldKeys: OldKey[];
+  /** The materials that accidents have generated on the new device. */
+  readonly strangers: Set<string>;
+  /** Has the material of each key that an accident has duplicated on the new device. */
+  readonly duplicates: string[];
+  /** Maps the index of an old key to its row. Null: the migration has no list of keys. */
+  rows: Map<number, Row> | null;
+  /** The old key of the listed file, and the name that its row has. */
+  file: { key: number; cell: string } | null;
+  /** The labels under `trust`. */
+  trusted: readonly string[];
+  /** Tells the statements of the operator apart. */
+  ticket: number;
+  /** True if the input `allow_lost` has `name`. */
+  searchesById: boolean;
+}
+
+export const newFacts = (): Facts => ({
+  oldKeys: [],
+  strangers: new Set(),
+  duplicates: [],
+  rows: null,
+  file: null,
+  trusted: [],
+  ticket: 0,
+  searchesById: false,
+});
+
+const STORES: Partial<Record<StoreKind, NamedStore>> = { pkcs11: token, yubihsm: yubiHsm, kms };
+
+export class World {
+  readonly fixture: Fixture;
+  readonly facts: Facts;
+
+  constructor(fixture: Fixture, facts: Facts) {
+    this.fixture = fixture;
+    this.facts = facts;
+  }
+
+  get hasKms(): boolean {
+    return this.fixture.kindOf('target') === 'kms';
+  }
+
+  /** The old keys that applications need. */
+  get oldKeys(): readonly OldKey[] {
+    return this.facts.oldKeys.filter(({ isDeleted }) => !isDeleted);
+  }
+
+  store(device: Device): NamedStore {
+    const store = STORES[this.fixture.kindOf(device)];
+    if (store === undefined) throw new Error(`The search about names cannot read the ${device}.`);
+    return store;
+  }
+
+  keys(device: Device): readonly NamedKey[] {
+    return existsSync(this.fixture.path(device)) ? this.store(device).keys(this.fixture.path(device)) : [];
+  }
+
+  publicKeys(device: Device): readonly PublicKey[] {
+    return this.store(device).publicKeys?.(this.fixture.path(device)) ?? [];
+  }
+
+  /** Returns undefined after the destruction. */
+  onSource(old: OldKey): NamedKey | undefined {
+    return this.keys('source').find((key) => isSameName(key, old.name) && key.material === old.material);
+  }
+
+  /** Returns the copies or successors of the key. */
+  onTarget(old: OldKey): readonly NamedKey[] {
+    return this.keys('target').filter((key) => standsFor(key, old));
+  }
+
+  rowOf(old: OldKey): Row | undefined {
+    return this.facts.rows?.get(this.facts.oldKeys.indexOf(old));
+  }
+
+  sharesLabel(old: OldKey): boolean {
+    return this.oldKeys.some((other) => other !== old && other.name.label === old.name.label);
+  }
+
+  /** Returns a name that nothing has had yet. */
+  newName(stem: string): Name {
+    const number = this.fixture.nextNumber();
+    return { label: `${stem}-${number}`, id: String(7000 + number) };
+  }
+}
+
+export const isPair = ({ kind }: OldKey): boolean => KEYS[kind].type === 'ec';
+
+export const standsFor = ({ material }: NamedKey, old: OldKey): boolean =>
+  material === old.material || old.successors.includes(material);
