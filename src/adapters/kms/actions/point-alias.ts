@@ -4,12 +4,13 @@
  * playbook names or that comes from the same source, unless `replace` is true.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import type { ActionResult } from '../../../device/adapter.ts';
+import type { ActionCall, ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, markerOf, note, routineNote } from '../../../device/kit/action.ts';
 import { key, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { sameFingerprint } from '../../../keys/fingerprint.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
 import {
   aliasInPlace,
@@ -24,6 +25,7 @@ import {
 } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isCopyOf } from '../earlier-copies.ts';
+import { fingerprintKey } from '../fingerprints.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { aliasOfKey } from '../prepared-keys.ts';
@@ -45,8 +47,28 @@ const input = object({
 });
 type Args = LastingArgsOf<typeof input>;
 
+type Salt = Uint8Array | null | undefined;
+
+/** The tags know a key pair only by its name, which another pair may have taken since. */
+async function hasOtherMaterial(
+  kms: KmsConnection,
+  { like }: Partial<Args>,
+  target: KeyMetadata,
+  salt: Salt,
+): Promise<boolean> {
+  const own = like?.locator.fingerprint;
+  if (!own || !salt || target.KeyState !== 'Enabled') return false;
+  const shown = await fingerprintKey(kms, target, salt, [own.method]);
+  return shown !== null && !sameFingerprint(own, shown);
+}
+
 /** Returns null if the alias may leave the key `target`. */
-async function objection(kms: KmsConnection, args: Partial<Args>, target: KeyMetadata): Promise<string | null> {
+async function objection(
+  kms: KmsConnection,
+  args: Partial<Args>,
+  target: KeyMetadata,
+  salt: Salt,
+): Promise<string | null> {
   const { KeyId: id = '' } = target;
   const { like, key, 'previous-key': previous } = args;
   const previousId = typeof previous === 'string' ? previous : previous?.locator.id;
@@ -60,7 +82,10 @@ async function objection(kms: KmsConnection, args: Partial<Args>, target: KeyMet
     return `it points to the key ${id}, which keyferry has generated as a successor`;
   const isSameSource =
     like === undefined ? theirs !== undefined && theirs === ours : isCopyOf(like, { metadata: target, tags });
-  if (isSameSource && target.Origin !== 'AWS_KMS') return null;
+  if (isSameSource && target.Origin !== 'AWS_KMS') {
+    const isOther = await hasOtherMaterial(kms, args, target, salt);
+    return isOther ? `it points to the key ${id}, which has the material of an earlier key with this name` : null;
+  }
   if (ours === undefined) {
     return `it points to the key ${id}, which the playbook does not name as previous-key; like: would tell whether it has the same source`;
   }
@@ -87,7 +112,12 @@ async function aliasUnderFormerName(kms: KmsConnection, { key, like }: Partial<A
 }
 
 /** Points the alias to the key. Does nothing if the alias points there already. */
-async function move(kms: KmsConnection, args: Args, keyId: string, from: KeyMetadata | null): Promise<void> {
+async function move(
+  kms: KmsConnection,
+  { args, salt }: ActionCall<Args>,
+  keyId: string,
+  from: KeyMetadata | null,
+): Promise<void> {
   const { alias } = args;
   if (from?.KeyId === keyId) return;
   if (from === null) {
@@ -98,7 +128,7 @@ async function move(kms: KmsConnection, args: Args, keyId: string, from: KeyMeta
       `${alias} was created by somebody else in the meantime and points to ${heldBy}; it was not changed.`,
     );
   }
-  const why = await objection(kms, args, from);
+  const why = await objection(kms, args, from, salt);
   if (why !== null) {
     throw kms.fail('device-refused', `${alias} was not moved: ${why}.`, {
       hint: 'Set previous-key: to the key that the alias may leave, or set replace: true. Most playbooks have the input replace_alias for this.',
@@ -125,7 +155,7 @@ export const pointAlias = kmsAction({
     absences: 1,
     undo: [{ action: 'restore-alias', argument: 'cut-over', output: 'cut_over' }],
   },
-  async preview(kms, args) {
+  async preview(kms, args, salt) {
     const { alias, key } = args;
     if (alias === undefined) return [];
     if (args.like?.preparedKey !== undefined)
@@ -151,7 +181,7 @@ export const pointAlias = kmsAction({
           ),
         ];
       const isOpen = isLater(args, 'previous-key') || isLater(args, 'replace');
-      const why = isOpen ? null : await objection(kms, args, target);
+      const why = isOpen ? null : await objection(kms, args, target, salt);
       if (why === null) return [...change, note(`${alias} will leave the key ${target.KeyId}`)];
       const remedy =
         'give the key another alias with the column new-label in a list of keys; to move it anyway, set replace: true or -i replace_alias=true';
@@ -184,7 +214,7 @@ export const pointAlias = kmsAction({
         `${alias} pointed to ${recorded} a moment ago and is not seen now; it was not moved.`,
       );
     }
-    await move(kms, args, keyId, from);
+    await move(kms, call, keyId, from);
     const { isAsRequested, target } = await awaitTarget(kms, alias, keyId);
     const moved = result(args, from?.KeyId ?? null);
     return isAsRequested
