@@ -4,17 +4,47 @@
  */
 import { onlyCopy } from '../keys/compact-record.ts';
 import { idleUses } from '../keys/idle-uses.ts';
-import { type KeyRecord, type Usage, usesIn } from '../keys/key-record.ts';
+import { type KeyRecord, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { switchingRuns } from '../ledger/way-back.ts';
 import { saltBytes } from '../proof/material.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { PUBLIC_USES } from './weakness.ts';
 
+type Name = Pick<Locator, 'label' | 'id'>;
+
+/** Finds the public keys that have the label of another public key. Only these stay in memory. */
+class SharedLabels {
+  readonly #first = new Map<string, { readonly fingerprint: string; readonly id: string }>();
+  readonly #rivals = new Map<string, Name>();
+
+  add(value: string, { label, id }: Name): void {
+    if (label === '') return;
+    const [fingerprint, first] = [onlyCopy(shortened(value)), this.#first.get(label)];
+    if (first === undefined) this.#first.set(onlyCopy(label), { fingerprint, id: onlyCopy(id) });
+    else if (first.fingerprint !== fingerprint)
+      this.#rivals.set(fingerprint, { label, id: first.id }).set(first.fingerprint, { label, id });
+  }
+
+  forgetUniqueLabels(): void {
+    this.#first.clear();
+  }
+
+  get isEmpty(): boolean {
+    return this.#rivals.size === 0;
+  }
+
+  /** Returns the name of another public key that has the label of this one. */
+  rivalOf(fingerprint: string): Name | undefined {
+    return this.#rivals.get(shortened(fingerprint));
+  }
+}
+
 /** A device can have 50,000 pairs, so each one takes only the first 128 bits of its fingerprint and one number. */
 class PublicObjects {
   readonly #uses = new Map<string, number>();
   readonly #runs = new Map<string, readonly string[]>();
+  readonly labels = new SharedLabels();
 
   add(fingerprint: string, uses: readonly (Usage | undefined)[], runs: readonly string[] = []): void {
     const name = onlyCopy(shortened(fingerprint));
@@ -40,7 +70,11 @@ const shortened = (fingerprint: string): string => fingerprint.slice(0, 32);
 export function publicObjectsOn(index: DeviceIndex, salt: string): Promise<PublicObjects> {
   return index.once('public objects', async () => {
     const objects = new PublicObjects();
-    for await (const [value, key] of publicKeysOn(index, salt)) objects.add(value, usesIn(key.attributes));
+    for await (const [value, key] of publicKeysOn(index, salt)) {
+      objects.add(value, usesIn(key.attributes));
+      objects.labels.add(value, key.locator);
+    }
+    objects.labels.forgetUniqueLabels();
     return objects;
   });
 }
@@ -55,7 +89,13 @@ export function formerPublicObjectsOn(index: DeviceIndex, salt: string, ledger: 
         (use) => !idleUses(key).includes(use),
       );
       objects.add(value, uses, switchingRuns(entry?.decryption, entry?.encryption));
+      objects.labels.add(value, key.locator);
     }
+    // A key may go on sharing its label with the copy of a key that an earlier wave has destroyed.
+    for (const { locator, destroyed } of ledger.keys())
+      if (destroyed !== undefined && locator.class === 'public' && locator.serial === index.bound.description.serial)
+        objects.labels.add('destroyed', locator);
+    objects.labels.forgetUniqueLabels();
     return objects;
   });
 }

@@ -146,7 +146,7 @@ export interface Name {
 /** `id` is the id of the other key. */
 export type Rival =
   | { readonly by: 'label-and-id' }
-  | { readonly by: 'label'; readonly id: string }
+  | { readonly by: 'label' | 'public-label'; readonly id: string }
   | { readonly by: 'alias'; readonly alias: string; readonly id: string; readonly ownId: string };
 
 /** A property that nobody can change, so that a wrong value needs another key. */

@@ -11,7 +11,7 @@ import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import type { OldKey } from '../old-key.ts';
-import { publicObjectsOn } from '../public-keys.ts';
+import { formerPublicObjectsOn, publicObjectsOn } from '../public-keys.ts';
 import { Samples, type TriedKey } from '../samples.ts';
 import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../shared-names.ts';
 import { demandsOn } from '../successor-certificates.ts';
@@ -81,12 +81,15 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
 
   async publicObject(): Promise<Fact<readonly Usage[] | null>> {
     if (!this.conventions.isToken || this.record.class !== 'private') return CANNOT_HAVE;
+    const fingerprint = await this.#publicFingerprint();
+    return known((await publicObjectsOn(this.#on, this.#context.options.salt)).usesOf(fingerprint));
+  }
+
+  async #publicFingerprint(): Promise<string> {
     const { salt } = this.#context.options;
     // A copy has the public key of the old key, which saves a call for each key.
     const ofCopy = this.#kind === 'copy' ? this.#old.record.locator.fingerprint : null;
-    const { value } =
-      ofCopy ?? fingerprintOf('public-key', saltBytes(salt), await this.holder.device.publicKey(this.key));
-    return known((await publicObjectsOn(this.#on, salt)).usesOf(value));
+    return (ofCopy ?? fingerprintOf('public-key', saltBytes(salt), await this.holder.device.publicKey(this.key))).value;
   }
 
   async certificates(): Promise<SureFact<Certificates>> {
@@ -139,7 +142,23 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     const question = { old: this.#old.record.locator, name: locator, hasArrived: true };
     if (await hasForeignNamesake(question, this.#context)) return known({ by: 'label-and-id' });
     const id = await foreignIdWithLabel(question, this.#context);
-    return known(id === undefined ? null : { by: 'label', id });
+    return known(id === undefined ? await this.#rivalOfPublicKey() : { by: 'label', id });
+  }
+
+  /** Some applications find the public key by its label, and then the private key with the same id. */
+  async #rivalOfPublicKey(): Promise<Rival | null> {
+    const { indexes, ledger, options } = this.#context;
+    const { serial, fingerprint } = this.#old.record.locator;
+    const from = indexes.get(serial);
+    const isBetweenTokens = this.conventions.isToken && conventionsOf(this.#old.bound.settings).isToken;
+    if (!isBetweenTokens || this.record.class !== 'private' || from === undefined || fingerprint === null) return null;
+    const { labels } = await publicObjectsOn(this.#on, options.salt);
+    if (labels.isEmpty) return null;
+    const former = await formerPublicObjectsOn(from, options.salt, ledger);
+    if (former.usesOf(fingerprint.value) === null || former.labels.rivalOf(fingerprint.value) !== undefined)
+      return null;
+    const rival = labels.rivalOf(await this.#publicFingerprint());
+    return rival === undefined ? null : { by: 'public-label', id: rival.id };
   }
 
   /** Only the run that has set an alias knows it. An alias that somebody has deleted finds no wrong key. */

@@ -78,10 +78,12 @@ function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and
     const fact = `${rival.alias} ${copy.place} names another key (${rival.id}), so applications get the wrong one`;
     return open('taken-name', `${fact}; point it to the key ${rival.ownId} again with the tool of the device`);
   }
-  const other = rival.id === '' ? 'another key' : `another key (id ${rival.id})`;
+  const [noun, label] =
+    rival.by === 'label' ? ['key', 'the same label'] : ['public key', 'the label of its public key'];
+  const other = rival.id === '' ? `another ${noun}` : `another ${noun} (id ${rival.id})`;
   return open(
     'taken-name',
-    `${other} ${copy.place} has the same label, so applications that search by label may get the wrong one; ` +
+    `${other} ${copy.place} has ${label}, so applications that search by label may get the wrong one; ` +
       `rename one of them with the tool of the device${copy.afterChange}`,
   );
 }

@@ -21,6 +21,7 @@ export const IN_CI: readonly Pinned[] = [
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin('a foreign key has the label of a copy', 'copies', 0, 'foreign-label target aes'),
+  pin('a foreign public key has the label of the public key of a copy', 'copies', 0, 'foreign-public-label target ec'),
   pin('the public key of a replaced pair has a label of its own', 'successors', 0),
   pin('a key is relabelled while its file waits for the cut-over', 'mixed', 1, 'relabel source fixed-aes'),
   pin('the new HSM is restored after the cut-over', 'mixed', 2, 'restore target aes'),
