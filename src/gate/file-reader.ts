@@ -120,7 +120,9 @@ async function readingOfResult(
   const reason = await owner.whyUnreadable(seen, devices);
   if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
   const commit = ledger.files.writersOf([seen.path]).slice(0, 1);
-  return { reason: `${reason}; if that key is lost for good, ${wayToOldFile(seen.path, commit)}` };
+  return {
+    reason: `${reason}; if that key was renamed, give it its former name; if that key is lost for good, ${wayToOldFile(seen.path, commit)}`,
+  };
 }
 
 /** A later migration has taken over the file, so one of the keys of that migration must read it. */

@@ -18,10 +18,11 @@ export interface Rename {
 
 const NONE: readonly never[] = [];
 
-const partsOf = ({ serial, class: keyClass, label, id }: Locator) => ({
-  label: `${serial}/${keyClass}/label ${label}`,
-  id: `${serial}/${keyClass}/id ${id}`,
-});
+/** A row of a manifest has no class, so a secret key and a private key compete for its name. */
+function partsOf({ serial, class: keyClass, label, id }: Locator): Readonly<Record<'label' | 'id', string>> {
+  const place = `${serial}/${keyClass === 'private' ? 'secret' : keyClass}`;
+  return { label: `${place}/label ${label}`, id: `${place}/id ${id}` };
+}
 
 export const isAbout = ({ from, kcv }: Rename, key: Pick<Rename, 'kcv'>): boolean =>
   recogniseKey({ locator: from, kcv }, { locator: from, kcv: key.kcv }) !== 'other';

@@ -5,6 +5,7 @@
 
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import { conventionsOf } from '../../device/conventions.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitute.ts';
 import { lossesIn, NAME_LOSS } from '../../keys/allowed-losses.ts';
@@ -171,18 +172,32 @@ function recordedKeys(ledger: Ledger, source: BoundDevice, target: BoundDevice):
   };
 }
 
-async function provenKey(name: string, gate: Gate, source: BoundDevice, target: BoundDevice): Promise<NewKey> {
-  const similar = await gate.keysNamed(source.role, name);
+/** Other spellings count only if no key has exactly this name. */
+async function keysCalled(name: string, gate: Gate, { role }: BoundDevice): Promise<readonly Locator[]> {
+  const similar = await gate.keysNamed(role, name);
   const exact = similar.filter(({ label, id }) => label === labelHex(name) || id === name.toLowerCase());
-  const [locator, other] = exact.length > 0 ? exact : similar;
+  return exact.length > 0 ? exact : similar;
+}
+
+async function provenKey(name: string, gate: Gate, source: BoundDevice, target: BoundDevice): Promise<NewKey> {
+  const [locator, other] = await keysCalled(name, gate, source);
   const old = locator && other === undefined ? await readIfThere(source, refOn(source, locator), true) : null;
   if (old === null) return {};
   const arrived =
     (await recordedSuccessor(gate.ledger, old, target)) ?? recordOfCopy(await gate.findSubstituteFor(source.role, old));
-  if (arrived !== undefined) return nameFor(name, old.locator, arrived.locator, target);
-  return {
-    problem: `the key ${JSON.stringify(name)} has no copy or successor on ${target.settings.name}; let it migrate first, or name another key in the column new-key`,
-  };
+  if (arrived === undefined)
+    return {
+      problem: `the key ${JSON.stringify(name)} has no copy or successor on ${target.settings.name}; let it migrate first, or name another key in the column new-key`,
+    };
+  const usual = nameFor(name, old.locator, arrived.locator, target);
+  if (conventionsOf(target.settings).isToken !== true) return usual;
+  // A key of another class, or one that the consent for names allows, may have the same label or id.
+  const isClear = async (text: string): Promise<boolean> =>
+    text !== '' && (await keysCalled(text, gate, target)).length === 1;
+  if (await isClear(usual.newKey ?? name)) return usual;
+  for (const newKey of [arrived.locator.id, labelText(arrived.locator.label)])
+    if (newKey !== undefined && (await isClear(newKey))) return { newKey };
+  return usual;
 }
 
 /** People name a key by its id if its label is not enough, so the new key is named in the same way. */

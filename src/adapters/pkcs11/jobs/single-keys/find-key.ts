@@ -72,8 +72,9 @@ export const findKey = pkcs11Action({
         const key = await keyNamed(token, name);
         return [{ level: 'duplicate', reason: `it is the ${inWords(key)}`, outputs: { key: token.ref(key) } }];
       } catch (error) {
-        if (error instanceof KeyferryError && ['key-not-found', 'key-ambiguous'].includes(error.code))
-          return [block(error.message)];
+        if (error instanceof KeyferryError && error.code === 'key-not-found') return [block(error.message)];
+        if (error instanceof KeyferryError && error.code === 'key-ambiguous')
+          return [block(`${error.message} Rename one of them, or use a label or id that only one key has.`)];
         throw error;
       }
     }),
