@@ -170,7 +170,7 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['a key of another class has its label', 'aes', [further('target', { ...FOREIGN, id: '02', class: 'private' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['two old keys have shared the label', 'aes', [further('old', { ...FOREIGN, id: '02' }), further('target', { ...FOREIGN, id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['the copy has the name of another old key', 'aes', TWIN, 'lost-name', 'lost-name', 'note', '-', 'met', 'run'],
-    ['nobody needs the second name', 'aes', [...TWIN, allowing('name')], 'says', 'says', 'note', '-', 'met', 'run'],
+    ['the id of the second name finds nothing', 'aes', [...TWIN, allowing('name')], 'lost-name', 'lost-name', 'note', '-', 'met', 'run'],
     ['that other key has other material', 'aes', [further('old', { ...FOREIGN, label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],
   ],
   backups: [

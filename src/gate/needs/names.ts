@@ -8,7 +8,8 @@
  * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
  * | another key, alone or beside the copy | open until the name is corrected |
  *
- * The consent `name` in `allow_lost` is for applications that search by id. So it does not cover an equal id.
+ * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an equal id,
+ * nor a second name, whose id would find nothing.
  */
 import { NAME_LOSS } from '../../keys/allowed-losses.ts';
 import { type Locator, labelText } from '../../keys/key-record.ts';
@@ -25,7 +26,7 @@ export async function names(key: KeyAtRisk): Promise<Answer> {
   const { stays, search, copy } = key;
   if (copy === undefined) return notConcerned('no-substitute');
   const answer = await withoutConsent(key, copy);
-  if (answer.state !== 'open' || answer.finding === 'shared-name') return answer;
+  if (answer.state !== 'open' || answer.finding === 'shared-name' || answer.finding === 'lost-name') return answer;
   if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));
   return { ...answer, reason: `${answer.reason}; ${CONSENT}` };
 }
