@@ -3,7 +3,7 @@
  * then decrypts or signs. The functions return what is wrong, in sentences.
  */
 import { readersOf } from '../listed-files.ts';
-import { isSameName, type NamedKey } from './named-key.ts';
+import { isSameName, type Name, type NamedKey } from './named-key.ts';
 import { CONTENT, FILE } from './papers.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
 
@@ -18,8 +18,10 @@ interface Way {
   readonly isAmbiguous?: (old: OldKey, other: OldKey) => boolean;
   /** True if the consent `name` says that no application searches in this way. */
   readonly isByLabel?: true;
-  readonly finds: (key: NamedKey, row: MappingRow) => boolean;
+  readonly finds: (key: NamedKey, row: MappingRow, keys: readonly NamedKey[]) => boolean;
 }
+
+const newNameIn = (row: MappingRow): Name => ({ label: row.new_label, id: row.new_id });
 
 const ON_TOKENS: readonly Way[] = [
   {
@@ -31,9 +33,11 @@ const ON_TOKENS: readonly Way[] = [
   {
     name: 'id',
     isAmbiguous: (old, other) => old.name.id === other.name.id,
-    finds: ({ id }, row) => id === row.new_id,
+    // keyferry only notes another key that has nothing but the id in common with the copy.
+    finds: ({ id, label }, row, keys) =>
+      id === row.new_id && (label === row.new_label || !keys.some((key) => isSameName(key, newNameIn(row)))),
   },
-  { name: 'label and id', finds: (key, row) => isSameName(key, { label: row.new_label, id: row.new_id }) },
+  { name: 'label and id', finds: (key, row) => isSameName(key, newNameIn(row)) },
 ];
 
 const IN_KMS: readonly Way[] = [
@@ -71,7 +75,7 @@ export function failuresOf(world: World, old: OldKey, mapping: readonly MappingR
       const failure = whyUseless(
         world,
         old,
-        keys.filter((key) => finds(key, row)),
+        keys.filter((key) => finds(key, row, keys)),
       );
       return failure === null ? [] : [`The application of ${inWords(old)} searches by ${name}, and ${failure}.`];
     }),

@@ -5,8 +5,9 @@ import { STATEMENT, TRUST } from '../papers.ts';
 import { labelOf } from '../themes.ts';
 import type { OldKey, Row, World } from './world.ts';
 
-export const FILE = 'invoice';
-export const CONTENT = 'This is the text of the invoice, which is longer than one block.';
+/** GCM never accepts a wrong key, while the padding of CBC sometimes does. */
+export const FILE = 'order';
+export const CONTENT = 'This is the text of the order, which is longer than one block.';
 
 /** Gives a key a row with its present name. The first row begins a list of all keys. */
 export function listKey(world: World, old: OldKey, cells: Partial<Row> = {}): void {
@@ -22,7 +23,7 @@ export function listKey(world: World, old: OldKey, cells: Partial<Row> = {}): vo
     newId: '',
     ...world.rowOf(old),
     label,
-    id: world.sharesLabel(old) ? id : '',
+    id: world.sharesLabel(old) || world.rowOf(old)?.id ? id : '',
     ...cells,
   };
   facts.rows.set(facts.oldKeys.indexOf(old), row);

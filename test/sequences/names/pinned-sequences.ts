@@ -25,6 +25,16 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin('the public key of a replaced pair has a label of its own', 'successors', 0),
   pin('a key is relabelled while its file waits for the cut-over', 'mixed', 1, 'relabel source fixed-aes'),
   pin('the new HSM is restored after the cut-over', 'mixed', 2, 'restore target aes'),
+  pin(
+    'a foreign key has the label of the new key of a file',
+    'mixed',
+    0,
+    'migrate --wave pilot',
+    'foreign-label target fixed-aes',
+  ),
+  pin('the key of a file exchanges its label with a pair', 'successors', 1, 'swap source fixed-aes'),
+  pin('a key is generated again after the cut-over of its file', 'mixed', 4, 'regenerate source fixed-aes'),
+  { ...pin('applications search by the id of a second name', 'copies', 3, 'second-name source ec'), habit: 'consent' },
   pin('an alias is moved to a foreign key', 'kms', 1, 'foreign-label target aes'),
   pin('a KMS key loses its tags', 'kms', 1, 'untag target aes'),
 ];

@@ -1,12 +1,13 @@
 /** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
 import { rmSync } from 'node:fs';
+import { readersOf } from '../listed-files.ts';
 import type { Operator } from '../operator.ts';
 import { KEYS } from '../themes.ts';
 import { renameOldKey } from './accidents.ts';
 import type { Habit } from './jobs.ts';
 import { aliasFor, changeTags, pointAlias } from './kms.ts';
 import { isSameName, type NamedKey, publicLabelFor } from './named-key.ts';
-import { listKey, writeManifest, writePapers } from './papers.ts';
+import { CONTENT, FILE, listKey, writeManifest, writePapers } from './papers.ts';
 import { relabelPublicKey, switchOn } from './token.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
 
@@ -30,7 +31,10 @@ const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
 
 const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
-  [/files\.csv:\d+|in files\.csv/, correctManifest],
+  [/give the row a label, an id and a class/, addIds],
+  [/files\.csv:\d+|check that row/, correctManifest],
+  [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
+  [/the key "(\S+)" on target has the name of the key that encrypted it.*give it its former name/, restoreName],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/under trust|statement about trust/, stateTrust],
   [/in other words|[Tt]ake step 2 again/, stateAgain],
@@ -40,10 +44,10 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/if (?:its|all) applications search by id, add name/, consent],
   [/(alias\/\S+) on target names another key .*?point it to the key (\S+) again/, pointBack],
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
-  [/it may be the .*renamed, but it cannot prove that|give it that name again/, clearDoubt],
+  [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
   [/new-label/, chooseName],
   [/rename (?:that key|one of them)/, renameRivals],
-  [/switch (?:these|the) uses on again/, switchOnAgain],
+  [/switch (?:these|the|its) uses on again/, switchOnAgain],
 ];
 
 /** Returns false if the screen has asked for nothing that the operator can do. */
@@ -93,6 +97,38 @@ function correctList({ world }: Scene): string | null {
       for (const old of world.oldKeys) listKey(world, old);
     },
   );
+}
+
+function addIds({ world }: Scene): string | null {
+  return changing(
+    () => [...(world.facts.rows ?? [])],
+    'give each row an id',
+    () => {
+      for (const old of world.oldKeys) listKey(world, old, { id: old.name.id });
+    },
+  );
+}
+
+/** Only the new key of the listed file keeps this label or id. */
+function renameNamesakes({ world }: Scene, [, text]: RegExpExecArray): string | null {
+  const old = world.facts.oldKeys[world.facts.file?.key ?? -1];
+  const others = world
+    .keys('target')
+    .filter((key) => [key.label, key.id].includes(text ?? '') && old && !standsFor(key, old));
+  for (const key of others)
+    world.store('target').rename(world.fixture.path('target'), key, world.newName('payments-aside'));
+  return others.length === 0 ? null : `rename the other keys with the name ${text}`;
+}
+
+/** The key that reads the listed file gets its name back from the key that has taken it. */
+function restoreName({ world }: Scene, [, label]: RegExpExecArray): string | null {
+  const [keys, dir] = [world.keys('target'), world.fixture.path('target')];
+  const reader = keys.find((key) => readersOf(world.fixture.dir, FILE, CONTENT, [key]).anyVersion.length > 0);
+  const other = keys.find((key) => key.label === label && key !== reader);
+  if (reader === undefined || other === undefined) return null;
+  world.store('target').rename(dir, other, world.newName('payments-aside'));
+  world.store('target').rename(dir, reader, other);
+  return `give the key of the file its name ${label} again`;
 }
 
 function correctManifest({ world }: Scene): string | null {

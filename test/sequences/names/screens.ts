@@ -18,8 +18,8 @@ export async function followScreens(referee: NameReferee, habit: Habit): Promise
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const migrated = await operator.type('home', [...MIGRATE_ALL.split(' '), '--yes']);
     const checked = await operator.type('home', ['check']);
-    const screen =
-      checked.code === 0 ? await retire(referee, screenOf(checked)) : screenOf(migrated) + screenOf(checked);
+    const isRetiring = checked.code === 0 || /take step 2 of the retirement again/.test(checked.stdout);
+    const screen = isRetiring ? await retire(referee, screenOf(checked)) : screenOf(migrated) + screenOf(checked);
     if (world.keys('source').length === 0) return await referee.requireApplications(world.oldKeys, 'loss');
     const hasActed = await applyRemedies({ world, operator, habit, screen });
     if (!hasActed && screen === last) break;
