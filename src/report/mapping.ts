@@ -112,9 +112,12 @@ function mappedKeyOf({ plan, textsOf, startedAt }: RunRecord, stored: StoredItem
 /** `files` has the files that other runs have written or stored. */
 export function mappingOf({ names, old, arrival }: MappedKey, files?: SuccessorFiles): Mapping {
   const { publicKey = '', certificate = '' } = files?.of(arrival.locator) ?? {};
+  const location = keyLocation(arrival.device, arrival.locator);
   return Object.assign({}, names, {
+    // A run that only finishes a KMS key has no step that returns its ARN.
+    arn: names.arn || (location.startsWith('arn:') ? location : ''),
     old_location: keyLocation(old.device, old.locator),
-    new_location: keyLocation(arrival.device, arrival.locator),
+    new_location: location,
     same_key: arrival.sameKey,
     public_key: publicKey || names.public_key,
     certificate,

@@ -85,9 +85,9 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     ? 'the successor of an earlier key with its name'
     : 'a key that no run in this state directory has generated';
   const taken = `the name of its successor is taken on ${name}, by ${which}`;
-  const rename =
-    finding.wayToAnother ??
-    'rename that key, or give the successor another name with the columns new-label and new-id in a list of keys';
+  const newName = 'give the successor another name with the columns new-label and new-id in a list of keys';
+  // The records of listed files may know the successor of an earlier key only by its name.
+  const rename = finding.wayToAnother ?? (isOfEarlierKey ? newName : `rename that key, or ${newName}`);
   const owner = gate && renamedOwnerOf({ id, label }, question, gate.ledger);
   if (owner !== undefined)
     return {

@@ -35,6 +35,7 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin('the key of a file exchanges its label with a pair', 'successors', 1, 'swap source fixed-aes'),
   pin('a key is generated again after the cut-over of its file', 'mixed', 4, 'regenerate source fixed-aes'),
   { ...pin('applications search by the id of a second name', 'copies', 3, 'second-name source ec'), habit: 'consent' },
+  pin('a run sets a deleted alias again', 'kms', 1, 'relabel target ec'),
   pin('an alias is moved to a foreign key', 'kms', 1, 'foreign-label target aes'),
   pin('a KMS key loses its tags', 'kms', 1, 'untag target aes'),
 ];

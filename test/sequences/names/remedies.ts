@@ -1,13 +1,12 @@
 /** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
 import { rmSync } from 'node:fs';
-import { readersOf } from '../listed-files.ts';
 import type { Operator } from '../operator.ts';
 import { KEYS } from '../themes.ts';
 import { renameOldKey } from './accidents.ts';
 import type { Habit } from './jobs.ts';
 import { aliasFor, changeTags, pointAlias } from './kms.ts';
 import { isSameName, type NamedKey, publicLabelFor } from './named-key.ts';
-import { CONTENT, FILE, listKey, writeManifest, writePapers } from './papers.ts';
+import { listKey, writeManifest, writePapers } from './papers.ts';
 import { relabelPublicKey, switchOn } from './token.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
 
@@ -34,7 +33,6 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
-  [/the key "(\S+)" on target has the name of the key that encrypted it.*give it its former name/, restoreName],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/under trust|statement about trust/, stateTrust],
   [/in other words|[Tt]ake step 2 again/, stateAgain],
@@ -118,17 +116,6 @@ function renameNamesakes({ world }: Scene, [, text]: RegExpExecArray): string | 
   for (const key of others)
     world.store('target').rename(world.fixture.path('target'), key, world.newName('payments-aside'));
   return others.length === 0 ? null : `rename the other keys with the name ${text}`;
-}
-
-/** The key that reads the listed file gets its name back from the key that has taken it. */
-function restoreName({ world }: Scene, [, label]: RegExpExecArray): string | null {
-  const [keys, dir] = [world.keys('target'), world.fixture.path('target')];
-  const reader = keys.find((key) => readersOf(world.fixture.dir, FILE, CONTENT, [key]).anyVersion.length > 0);
-  const other = keys.find((key) => key.label === label && key !== reader);
-  if (reader === undefined || other === undefined) return null;
-  world.store('target').rename(dir, other, world.newName('payments-aside'));
-  world.store('target').rename(dir, reader, other);
-  return `give the key of the file its name ${label} again`;
 }
 
 function correctManifest({ world }: Scene): string | null {

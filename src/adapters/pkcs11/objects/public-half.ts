@@ -208,7 +208,8 @@ export async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<r
 
 /**
  * Returns the public object of a pair, or null if the device has none with this key. Some programs give the two halves
- * different names. If the device has several, the one that has the private key's own id and label counts.
+ * different names. If the device has several, the one that has the private key's own id and label counts, and
+ * then one with its id.
  */
 export async function publicHalfOf(token: Token, key: KeyFacts, spki: Uint8Array): Promise<KeyFacts | null> {
   const namesakes = token.index.handles(nameOf({ ...key, class: 'public' }));
@@ -216,8 +217,9 @@ export async function publicHalfOf(token: Token, key: KeyFacts, spki: Uint8Array
     const shown = await findSpki(token, half);
     if ('spki' in shown && Buffer.compare(shown.spki, spki) === 0) return half;
   }
-  const [half] = await publicObjectsOf(token, spki);
-  return half === undefined ? null : await token.recentFacts(half, 'public');
+  const handles = await publicObjectsOf(token, spki);
+  const halves = await Promise.all(handles.map((handle) => token.recentFacts(handle, 'public')));
+  return halves.find(({ id }) => id === key.id) ?? halves[0] ?? null;
 }
 
 /**
