@@ -3,7 +3,7 @@
  * one old key does not serve the applications of another one.
  */
 import { conventionsOf } from '../device/conventions.ts';
-import { type Locator, labelText, renamed } from '../keys/key-record.ts';
+import { type Locator, labelText, locatorName, renamed } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
@@ -28,16 +28,16 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   const { locator } = old.record;
   // Other devices choose the ids of their keys themselves.
   const name = conventionsOf(old.bound.settings).isToken ? copyName : { label: copyName.label };
-  if (fits(name, locator) || fits(name, chosenName(ledger, old.record))) return undefined;
+  if ([...ledger.namesOf(locator), chosenName(ledger, old.record)].some((each) => fits(name, each))) return undefined;
 
   const own = context.indexOf(old.bound.role);
   const recorded = (await entriesByChosenLabel(own, ledger)).get(name.label) ?? [];
-  const owners = recorded.filter((entry) => entry !== old.entry && fits(name, chosenName(ledger, entry)));
-  const destroyed = owners.find((entry) => entry.destroyed !== undefined && entry.locator.class === locator.class);
-  if (destroyed !== undefined) return destroyed.locator;
+  const candidates = recorded.filter((each) => each.entry !== old.entry && fits(name, each.name));
+  const unseen = candidates.find(({ entry, isUnseen }) => isUnseen && entry.locator.class === locator.class);
+  if (unseen !== undefined) return unseen.entry.locator;
 
   const namesake = { ...locator, label: name.label, id: name.id ?? '' };
-  for (const wanted of [namesake, ...owners.map((entry) => entry.locator)])
+  for (const wanted of [namesake, ...candidates.map(({ entry }) => entry.locator)])
     for (const key of await own.namesakes(wanted)) {
       const isOther = key.class === locator.class && !fits(key, locator);
       if (!isOther || !(wanted === namesake ? fits(name, key) : fits(wanted, key))) continue;
@@ -47,16 +47,27 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   return undefined;
 }
 
-/** Lists only the keys that the old device cannot show under that label: those that are destroyed or get a new one. */
-function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly KeyEntry[]>> {
+interface Candidate {
+  readonly entry: KeyEntry;
+  /** A name that its copy may have got. */
+  readonly name: Pick<Locator, 'label' | 'id'>;
+  /** True if the old device has no key under the name of the entry. */
+  readonly isUnseen: boolean;
+}
+
+/** Lists only keys that the old device cannot show under that label: they are destroyed, renamed or get a new one. */
+function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly Candidate[]>> {
   return own.once('entries by chosen label', async () => {
-    const entries = new Map<string, KeyEntry[]>();
+    const candidates = new Map<string, Candidate[]>();
+    const { doubted } = ledger.renames;
     for (const entry of ledger.keys()) {
-      if (entry.locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
-      const name = chosenName(ledger, entry);
-      if (entry.destroyed !== undefined || !fits(name, entry.locator)) addTo(entries, name.label, entry);
+      const { locator } = entry;
+      if (locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
+      const isUnseen = entry.destroyed !== undefined || (doubted.size > 0 && doubted.has(locatorName(locator)));
+      for (const name of [chosenName(ledger, entry), ...ledger.renames.formerNames(locator)])
+        if (isUnseen || !fits(name, locator)) addTo(candidates, name.label, { entry, name, isUnseen });
     }
-    return entries;
+    return candidates;
   });
 }
 

@@ -44,10 +44,22 @@ async function followOldKeys(reading: KeyReading): Promise<void> {
   const suspects = new Suspects([...missing]);
   const unrecorded = missing.size === 0 ? [] : reading.keys.filter((key) => isUnrecorded(key, missing, ledger));
   const matches = await inParallel(unrecorded, keysAtOnce([old]), (key) => matchesOf(key, suspects, reading));
-  const { proven, hinted } = chooseMatches(matches.flat());
+  const { proven, hinted } = chooseMatches(withoutSecondNames(matches.flat(), ledger));
   await ledger.follow(proven.map(({ entry, key }) => ({ from: entry.locator, to: key.locator, kcv: entry.kcv })));
   const hints = hinted.map(({ entry, key }) => ({ key: key.locator, recorded: entry.locator }));
   ledger.renames.setHints(old.description.serial, hints);
+}
+
+/**
+ * One secret can have several names. So a key that is known under a name of its own is not the renamed one, in spite
+ * of its proof, if another key has kept a part of the recorded name.
+ */
+function withoutSecondNames(matches: readonly Match[], ledger: Ledger): readonly Match[] {
+  const partlyKept = matches.filter((match) => match.answer !== 'other' && rankOf(match) > 0);
+  const claimed = new Set(partlyKept.map(({ entry }) => entry));
+  return matches.filter(
+    (match) => rankOf(match) > 0 || !claimed.has(match.entry) || ledger.find(match.key) === undefined,
+  );
 }
 
 /** Gives each entry at most one key. A hint to an entry with a history outweighs a proof for one that was only seen. */

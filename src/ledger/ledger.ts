@@ -119,6 +119,7 @@ export class Ledger {
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #oldest: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
+  #predecessors: ReadonlyMap<string, KeyEntry> | undefined;
 
   constructor(project = NO_PROJECT) {
     this.project = project;
@@ -258,7 +259,7 @@ export class Ledger {
     }
     const newNames = new Map(renames.map(({ from, to }) => [locatorName(from), to]));
     for (const entry of this.keys()) entry.renameArrivals(newNames);
-    [this.#pairs, this.#oldest, this.#origins] = [undefined, undefined, undefined];
+    [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
   }
 
   #displace(entry: KeyEntry): void {
@@ -549,6 +550,16 @@ export class Ledger {
       ),
     );
     return this.#origins.get(locatorName(key));
+  }
+
+  /** The old key that this key replaces. Ask only after all facts are added. */
+  predecessorOf(key: Locator): KeyEntry | undefined {
+    this.#predecessors ??= new Map(
+      [...this.keys()].flatMap((entry): [string, KeyEntry][] =>
+        entry.successor?.state === 'holds' ? [[locatorName(entry.successor.locator), entry]] : [],
+      ),
+    );
+    return this.#predecessors.get(locatorName(key));
   }
 
   /** Returns the oldest version of the key to which this later version belongs. Ask only after all runs are added. */

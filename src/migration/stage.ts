@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import type { FileStates } from '../device/built-in/file-states.ts';
+import { operatorError } from '../errors/or-error.ts';
 import { KeyNotes } from '../keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../keys/key-record.ts';
 import type { Ledger } from '../ledger/ledger.ts';
@@ -121,12 +122,21 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     typedInputs: Object.keys({ ...options.input, ...(onlyWritesRequests({ input }) && input) }),
     pin: pinned && withFolder(pinned.pin, input?.folder),
     keepsKeysOn: isRetiring(name) ? undefined : migration.from,
+    hasNewNames: name === 'move' && (await hasNewNames(migration)),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
     fingerprint: true,
     // `--expect-digest` applies to the plan of the whole migration, and not to the plan of a stage.
     expectDigest: undefined,
   };
+}
+
+/** Other places report a list that cannot be read. */
+async function hasNewNames({ keys, sheet }: Migration): Promise<boolean> {
+  if (keys === undefined) return false;
+  const { readKeyList } = await import('../plan/selection/read-key-list.ts');
+  const list = await readKeyList(keys, { sheet }).catch(operatorError);
+  return 'rows' in list && list.rows.some(({ newName }) => newName !== undefined);
 }
 
 async function judgedCertificates(work: Work): Promise<Limits['certificates']> {

@@ -95,14 +95,15 @@ test('a list cannot give a key the label of another key that moves', async () =>
 });
 
 /** Gives the private key `shop` a second name, which belongs to the second wave. */
-async function withSecondName(target: string, pair = newPair()): Promise<MigrationFixture> {
+async function withSecondName(target: string, newLabel = ''): Promise<MigrationFixture> {
   const quotas = target === 'kms' ? `, quotas: ${JSON.stringify(NO_QUOTAS)}` : '';
   const fixture = new MigrationFixture(
     simulated('source', 'pkcs11') + simulated('target', target, quotas) + simulated('spare', 'pkcs11'),
   );
   await fixture.labels('source');
+  const pair = newPair();
   for (const label of ['shop', 'billing']) await putPair(fixture, label, pair, true);
-  fixture.write('keys.csv', 'label,wave\nshop,1\nbilling,2\n');
+  fixture.write('keys.csv', `label,wave,new-label\nshop,1,${newLabel}\nbilling,2,\n`);
   const escrow = target === 'kms' ? 'escrow: spare' : '';
   fixture.describe(`keys: keys.csv\n${escrow}`);
   await fixture.migrate(0, '--wave', '1');
@@ -119,6 +120,39 @@ test.each(['pkcs11', 'yubihsm', 'vault', 'kms'])(
     await fixture.json(0, 'check');
   },
 );
+
+test.each([
+  ['proves its material', []],
+  ['is switched off', [1, 2]],
+])('the second name moves after the first key is renamed, if that key %s', async (_state, steps) => {
+  const fixture = await withSecondName('pkcs11');
+  for (const step of steps) await fixture.retire(0, step, '--wave', '1');
+  await inHsm(stateOf(fixture, 'source'), async ({ module, session }) => {
+    for (const handle of await module.findObjects(session, template({ LABEL: 'shop' })))
+      await module.C_SetAttributeValue(session, handle, template({ LABEL: 'retired' }));
+  });
+  expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*only under the name of another key/);
+  await fixture.keyferry('migrate', '--wave', '2', '--yes');
+  expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
+});
+
+test('the second name moves after the first key has got a new label from the list', async () => {
+  const fixture = await withSecondName('pkcs11', 'store');
+  await fixture.migrate(0, '--wave', '2');
+  expect(await fixture.labels('target')).toEqual(['billing', 'store']);
+});
+
+test('a block names the old key whose successor has taken the name', async () => {
+  const fixture = threeTokens();
+  const step = '{ do: old.generate-key, with: { type: aes, bits: 256, label: master, id: "01", extractable: false } }';
+  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { old: pkcs11 }\nprepare: [${step}]\n`);
+  for (const device of ['source', 'other'])
+    await fixture.json(0, 'run', 'make.yaml', '--device', `old=${device}`, '--yes', '--home', 'maker');
+  await fixture.json(0, 'run', 'replace-keys', '--device', 'source=other', '-i', 'prefix=', '--yes');
+  const screen = await screenOf(fixture, 'migrate', '--yes');
+  expect(screen).toMatch(/^exit 3.*by the successor of the secret key "master" \(id 01\) on other/);
+  expect(screen).not.toContain('adopt that key with');
+});
 
 test('the second name also moves after the first one is destroyed, and a single playbook only warns', async () => {
   const fixture = await withSecondName('pkcs11');

@@ -284,7 +284,7 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
   for (const { name, successor } of found) {
     if (successor.state !== 'taken') continue;
     const { by } = successor;
-    const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated`;
+    const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated for it`;
     return { ...choice, reason: `${choice.reason}, but ${taken}; the plan of ${by} says how to go on`, to: name, by };
   }
   if (destinations.length === 0) return choice;

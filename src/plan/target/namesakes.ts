@@ -81,9 +81,9 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
   const isOfEarlierKey = earlier.some(
     ({ successor }) => successor?.locator.id === id && successor.locator.label === label,
   );
-  const which = isOfEarlierKey
-    ? 'the successor of an earlier key with its name'
-    : 'a key that no run in this state directory has generated';
+  const predecessor = gate && otherPredecessor(question, gate.ledger);
+  const foreign = predecessor ?? 'a key that no run in this state directory has generated';
+  const which = isOfEarlierKey ? 'the successor of an earlier key with its name' : foreign;
   const taken = `the name of its successor is taken on ${name}, by ${which}`;
   const newName = 'give the successor another name with the columns new-label and new-id in a list of keys';
   // The records of listed files may know the successor of an earlier key only by its name.
@@ -109,7 +109,11 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     return { kind: 'skip', reason: `run ${begun.run} has begun to generate its successor; finish it with: ${command}` };
   }
   if (question.isMigration && namedSuccessor === undefined) {
-    const adopt = `or name that key in the column adopt-successor; or adopt that key with: ${adoptingCommand(question)}`;
+    // Two old devices can hold the same non-exportable key, and only then may their keys share a successor.
+    const adopt =
+      predecessor === undefined
+        ? `or name that key in the column adopt-successor; or adopt that key with: ${adoptingCommand(question)}`
+        : 'only if both old keys are the same key, name that successor in the column adopt-successor';
     return { kind: 'block', reason: `${taken}; ${rename}; ${adopt}` };
   }
   const reason =
@@ -117,6 +121,14 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
       ? `${name} already has a key with this label and id, and this run adopts it as the successor`
       : `this run adopts the key that its row names on ${name}, so make sure that nobody else has or uses the material of that key`;
   return { kind: 'adopted', reason };
+}
+
+/** Describes the namesake if it is the successor of a key on another old device. */
+function otherPredecessor({ old, finding }: NamesakeQuestion, ledger: Ledger): string | undefined {
+  const namesake = namesakeIn(finding);
+  const key = namesake && ledger.predecessorOf(namesake.locator)?.locator;
+  if (key === undefined || key.serial === old.locator.serial) return undefined;
+  return `the successor of the ${inWords(key)} on ${ledger.devices.get(key.serial)?.device.name ?? key.serial}`;
 }
 
 /** After a rotation by label, the key with the name of the successor belongs to the renamed old key. */
@@ -140,7 +152,7 @@ export const cannotAdopt = (name: string, { settings }: BoundDevice): string =>
   `keyferry cannot adopt the key "${name}" on ${settings.name}, and generates no successor while the list names one under adopt-successor`;
 
 export const ADOPTION_WARNING =
-  'this run adopts keys on the target as successors, although no run in this state directory has generated them; make sure that nobody else has or uses their material';
+  'this run adopts keys on the target as successors, although no run in this state directory has generated them for these old keys; make sure that nobody else has or uses their material';
 
 function adoptingCommand({ old, playbook, scope, devices }: NamesakeQuestion): string {
   const { name, file, inputs } = playbook;

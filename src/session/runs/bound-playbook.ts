@@ -9,6 +9,7 @@ import { type ClaimMark, claimDevices, type DeviceClaims } from '../../journal/d
 import { lossesIn } from '../../keys/allowed-losses.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { Ledger } from '../../ledger/ledger.ts';
+import { recordPaths } from '../../ledger/records.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import { deviceUses, usedObjects } from '../../plan/steps/device-use.ts';
 import { differencesOf, hasGatedStep, losingRoles, needsLedger } from '../../plan/steps/gated-steps.ts';
@@ -67,7 +68,8 @@ export interface BoundPlaybook {
 }
 
 export interface BindOptions {
-  readonly options: SessionOptions;
+  /** `hasNewNames`: the list of the migration gives a new name to any key, in whichever wave. */
+  readonly options: SessionOptions & { readonly hasNewNames?: boolean };
   /** The value of `--concurrency`, or null to use the playbook's. */
   readonly concurrency: number | null;
   /**
@@ -158,8 +160,15 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const file = await readDevices(options);
   // An AES key in Vault has no fingerprint, so only the ledger can lead to a copy that has got another name.
   const hasVault = Object.values(file.devices).some((device) => isKind(device, 'vault'));
+  // Only the ledger knows for which old key a copy has got its name, if the two names differ.
+  const hasRenamedKeys = async () =>
+    options.hasNewNames === true || (await recordPaths(options.home, ['renames'])).length > 0;
   const isAsking = async () =>
-    bind.isAlone === true || hasVault || needsLedger(general) || (await hasRetiredKeys(options.home));
+    bind.isAlone === true ||
+    hasVault ||
+    needsLedger(general) ||
+    (await hasRenamedKeys()) ||
+    (await hasRetiredKeys(options.home));
   const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home, options) : new Ledger());
   const earlier =
     plan === undefined
