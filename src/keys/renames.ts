@@ -78,11 +78,13 @@ export class Renames {
     return new Set([...this.#hinted.values()].map(({ recorded }) => locatorName(recorded)));
   }
 
+  /** The keys that have got a new name, or may have. A key can come more than once. */
+  get keys(): readonly Locator[] {
+    return [...this.all.map(({ to }) => to), ...[...this.#hinted.values()].map(({ key }) => key)];
+  }
+
   get serials(): ReadonlySet<string> {
-    const keys = [
-      ...this.all.flatMap(({ from, to }) => [from, to]),
-      ...[...this.#hinted.values()].map(({ key }) => key),
-    ];
+    const keys = [...this.all.map(({ from }) => from), ...this.keys];
     return new Set(keys.map(({ serial }) => serial));
   }
 

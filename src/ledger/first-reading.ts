@@ -6,7 +6,8 @@
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, locatorName } from '../keys/key-record.ts';
-import { groupBy } from '../lists-by-key.ts';
+import { renamesOn } from '../keys/renames.ts';
+import { addTo } from '../lists-by-key.ts';
 import { STATE_RECORDS } from '../storage/state-records.ts';
 import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
 import { sharedFolder, versionsOf } from './shared-folder.ts';
@@ -69,7 +70,11 @@ async function keysMissingIn(path: string, keys: readonly KeyRecord[]): Promise<
     new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
       hint: 'Make sure that the statement elsewhere is true for all keys, and write it again in other words.',
     });
-  const byName = groupBy(keys, ({ locator }) => locatorName(locator));
+  const byName = new Map<string, KeyRecord[]>();
+  for (const key of keys) {
+    const formerNames = renamesOn(key.locator.serial)?.formerNames(key.locator) ?? [];
+    for (const name of [key.locator, ...formerNames]) addTo(byName, locatorName(name), key);
+  }
   const later = new Set(keys);
   for await (const line of valuesIn(path, damaged)) {
     const { name = '', kcv = null } = line as { readonly name?: string; readonly kcv?: string | null };

@@ -136,9 +136,12 @@ function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCom
   if (!run.record.approvals.records.some(({ state }) => state === 'waiting')) return { command, before: [] };
   return {
     command: `approval-request ${run.record.run}`,
-    before: [`When the approvers have signed, go on with: keyferry ${command}`],
+    before: [`When the approvers have signed, go on with: keyferry ${command}${fileOption(situation.migration.file)}`],
   };
 }
+
+const fileOption = (file: string): string =>
+  resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`;
 
 function migration(situation: Situation, { unfinished, hasWork, plan }: Progress): NextCommand | undefined {
   const run = unfinishedRun(situation);
@@ -250,7 +253,7 @@ function evidence({ known, migration: { file, from, choices }, settled }: Situat
     before.push(
       `The old keys are not retired. To let keyferry destroy them first, add this line to ${file}:`,
       `${WITHOUT_SWITCH_OFF}: true`,
-      `Then go on with: keyferry retire --step 2${resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`}`,
+      `Then go on with: keyferry retire --step 2${fileOption(file)}`,
       `Without that line, they stay on ${from.name}, and only the evidence is left.`,
     );
   if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);

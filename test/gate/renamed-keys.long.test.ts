@@ -107,7 +107,10 @@ test('a key that cannot prove its new name stays, until a rollback lets it give 
   for (const run of runs.toReversed()) await fixture.json(0, 'rollback', run, '--yes');
   await fixture.retire(0, 1);
   await fixture.retire(0, 2);
-  await fixture.retire(4, 3, '--skip-wait');
+  fixture.write('other.yaml', readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'));
+  const plan = await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--yes', '-m', 'other.yaml');
+  expect(plan.stdout).toContain('go on with: keyferry retire --step 3 -m other.yaml');
+  expect(plan.stdout).not.toContain('appeared after');
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.labels('source')).toEqual([]);
@@ -125,4 +128,14 @@ test('after a rotation by label, the file stays with the renamed key, and the ne
 
   fixture.write('keys.csv', 'label,new-label,new-id\norders,orders-2025,25\norders-2024,,\nmail,,\ninbox,,\n');
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ replace: 1 });
+
+  // Either key may have encrypted a file that is listed only now.
+  fixture.write('b.enc', readFileSync(join(fixture.dir, 'a.enc.original')));
+  const rows = readFileSync(join(fixture.dir, 'files.csv'), 'utf8');
+  const list = (key: string) => fixture.write('files.csv', `${rows}b.enc,${key},aes-cbc,${IV.toString('hex')}\n`);
+  list('orders');
+  const blocked = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
+  expect(blocked.stdout).toContain('"orders" may mean the secret key "orders-2024"');
+  list('orders-2024');
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
 });

@@ -26,7 +26,7 @@ import { readIfThere, refOn } from '../../proof/material.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { recordedSuccessor } from './namesakes.ts';
-import { withPresentKeyNames } from './renamed-rows.ts';
+import { withoutAmbiguousKeys, withPresentKeyNames } from './renamed-rows.ts';
 
 /** Returns undefined if the two keys have the same name. */
 export function newNameOf(old: Locator, { label, id }: Locator): NewName | undefined {
@@ -134,7 +134,8 @@ export async function withNewKeys(
   const recorded = migration === undefined ? recordedKeys(gate.ledger, source, target) : undefined;
   const answers = new Map<string, NewKey>();
   const named: SourceFile[] = [];
-  for (const file of withPresentKeyNames(files, { ...context, ledger: gate.ledger }, source, target)) {
+  const renaming = { ...context, ledger: gate.ledger };
+  for (const file of withPresentKeyNames(withoutAmbiguousKeys(files, renaming, source), renaming, source, target)) {
     const name = file.row?.oldKey ?? file.row?.values.key;
     const chosen = file.row?.values.new_key;
     if (file.row === undefined || name === undefined || chosen !== undefined || file.problem !== undefined) {

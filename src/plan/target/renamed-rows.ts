@@ -4,7 +4,7 @@ import type { FileStates } from '../../device/built-in/file-states.ts';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { formsOfKey, formsOfName, hasName } from '../../keys/key-name.ts';
-import { type Locator, labelText, locatorName } from '../../keys/key-record.ts';
+import { inWords, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
 import type { Renames } from '../../keys/renames.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { addTo } from '../../lists-by-key.ts';
@@ -12,6 +12,9 @@ import { addTo } from '../../lists-by-key.ts';
 interface Context {
   readonly ledger: Ledger;
   readonly fileStates?: FileStates | undefined;
+  /** Absent for a single playbook. */
+  readonly migration?: unknown;
+  readonly warnings?: Set<string>;
 }
 
 export function withPresentKeyNames(
@@ -30,6 +33,51 @@ export function withPresentKeyNames(
     const newKey = newName(row.values.new_key, record?.result.key);
     return oldKey || newKey ? { ...file, row: { ...row, ...(oldKey && { oldKey }), ...(newKey && { newKey }) } } : file;
   });
+}
+
+const UNAUTHENTICATED_MODE = /-(cbc|ecb)\b/i;
+
+const TAKEN_NAME_WARNING =
+  'some rows have a name that another key has had before, and their algorithm does not detect a wrong key; make sure that each row names the key that has encrypted its file';
+
+/**
+ * After a rotation by label, a row may mean the renamed key or the key that has taken its name. The wrong one can
+ * decrypt a file without an error, and the right one would then be released. So a migration blocks such a row, and a
+ * single playbook warns.
+ */
+export function withoutAmbiguousKeys(
+  files: readonly SourceFile[],
+  { ledger: { renames }, fileStates, migration, warnings }: Context,
+  source: BoundDevice,
+): readonly SourceFile[] {
+  const formerOwners = formerOwnersOn(source, renames);
+  if (formerOwners.size === 0) return files;
+  return files.map((file) => {
+    const { key: name, algorithm = '', sha256 } = file.row?.values ?? {};
+    if (name === undefined || file.problem !== undefined) return file;
+    const [owner] = formsOfName(name).flatMap((form) => formerOwners.get(form) ?? []);
+    const detectsWrongKey = sha256 || !UNAUTHENTICATED_MODE.test(algorithm);
+    // The record of a converted file says which key has decrypted it.
+    if (owner === undefined || detectsWrongKey || orNull(() => fileStates?.recordOf(file.path) ?? null)) return file;
+    if (migration === undefined) {
+      warnings?.add(TAKEN_NAME_WARNING);
+      return file;
+    }
+    const fact = `${JSON.stringify(name)} may mean the ${inWords(owner)}, which has had that name before, and ${algorithm} does not detect a wrong key`;
+    const way = 'name the key of the file by a label or id that only this key has had, or fill in the column sha256';
+    return { ...file, problem: `${file.place}: ${fact}; ${way}` };
+  });
+}
+
+/** Maps each form of a name that another key has taken to the key that has given it up. */
+function formerOwnersOn({ description: { serial } }: BoundDevice, renames: Renames): ReadonlyMap<string, Locator> {
+  const owners = new Map<string, Locator>();
+  for (const key of renames.keys) {
+    if (key.serial !== serial || key.class === 'public') continue;
+    const own = new Set([key, ...renames.freeFormerNames(key)].flatMap(formsOfKey));
+    for (const form of renames.possibleNames(key).flatMap(formsOfKey)) if (!own.has(form)) owners.set(form, key);
+  }
+  return owners;
 }
 
 /** `recorded` is the key in the record of the file. The row means that key even if another one has taken its name. */
