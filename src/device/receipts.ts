@@ -35,6 +35,8 @@ export interface ExaminedCopy {
   readonly foreignId?: string | null | undefined;
   /** The uses of the objects that hold its public key, or null if the device has none. */
   readonly publicUses?: readonly Usage[] | null | undefined;
+  /** Set if a public key from elsewhere has the label of such an object: the id of that key. */
+  readonly foreignPublicId?: string | undefined;
   /** The hash and the usage of a key that has only one. */
   readonly hash?: string | undefined;
   readonly usage?: string | undefined;

@@ -8,7 +8,7 @@ import { conventionsOf, RSA_PADDINGS } from '../device/conventions.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
 import { certificatesOfKey, hasPublicKey, withIssuers } from '../device/returned-certificates.ts';
 import { fingerprintOf } from '../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, type Locator, usesIn } from '../keys/key-record.ts';
 import { kmsUsageOf } from '../keys/kms-usage.ts';
 import { onCode, refOn, saltBytes } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
@@ -16,6 +16,7 @@ import { valueIn } from './copy/description.ts';
 import { nameOn } from './copy/on-device.ts';
 import { StateOnDevice } from './copy/state-on-device.ts';
 import type { DeviceIndex } from './device-index.ts';
+import { publicLabelsOn } from './label-lists.ts';
 import { isRsaCipher } from './needs/unlisted-data.ts';
 import { publicObjectsOn } from './public-keys.ts';
 import { Samples } from './samples.ts';
@@ -45,19 +46,51 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
     conventions: recorded,
     name: nameOn(conventions, record.locator),
     foreignId: (await foreignIdWithLabel(names, context)) ?? null,
-    publicUses: conventions.isToken && record.class === 'private' ? await publicUsesOf(context, on, copy) : null,
+    ...(conventions.isToken && record.class === 'private'
+      ? await publicFacts(context, packed, copy)
+      : { publicUses: null }),
     ...(conventions.hasFixedPurpose && { hash: record.hmacHash ?? 'unknown', usage: kmsUsageOf(record) ?? 'unknown' }),
   };
 }
 
+type PublicFacts = Pick<ExaminedCopy, 'publicUses' | 'foreignPublicId'>;
+
 /** The run may just have stored the public key, so the list of the gate comes second. */
-async function publicUsesOf(context: GateContext, on: DeviceIndex, copy: KeyRef): Promise<readonly Usage[] | null> {
+async function publicFacts(context: GateContext, packed: Locator, copy: KeyRef): Promise<PublicFacts> {
+  const on = context.indexOf(copy.device);
   const { device } = on.bound;
   const objects = (await device.publicObjectsOf?.(copy)) ?? [];
-  if (objects.length > 0) return PUBLIC_USES.filter((use) => objects.some(({ attributes }) => attributes[use]));
+  if (objects.length > 0)
+    return {
+      publicUses: PUBLIC_USES.filter((use) => objects.some(({ attributes }) => attributes[use])),
+      foreignPublicId: await foreignPublicId(on, context.indexes.get(packed.serial), objects),
+    };
   const { salt } = context.options;
   const { value } = fingerprintOf('public-key', saltBytes(salt), await device.publicKey(copy));
-  return (await publicObjectsOn(on, salt)).usesOf(value);
+  const listed = await publicObjectsOn(on, salt);
+  return { publicUses: listed.usesOf(value), foreignPublicId: listed.labels.rivalOf(value)?.id };
+}
+
+/** Returns the id of a public key that has the label of one of `own`, and belongs to no pair of the folder. */
+async function foreignPublicId(
+  on: DeviceIndex,
+  folder: DeviceIndex | undefined,
+  own: readonly KeyRecord[],
+): Promise<string | undefined> {
+  const labels = await publicLabelsOn(on);
+  for (const { locator } of own.filter(({ label }) => label !== '')) {
+    const ids = labels.idsOf(locator);
+    // Thousands of pairs can share one label.
+    const foreign = await on.once(`foreign public keys ${locator.label}`, async () => {
+      const found: string[] = [];
+      const isAlone = ids.size === (ids.has(locator.id) ? 1 : 0);
+      for (const id of isAlone ? [] : ids.keys()) if (!(await folder?.named([`id ${id}`]))?.length) found.push(id);
+      return found;
+    });
+    const other = foreign.find((id) => own.every((each) => each.id !== id));
+    if (other !== undefined) return other;
+  }
+  return undefined;
 }
 
 type CertificateFacts = Pick<ExaminedCopy, 'certificates' | 'isCertified' | 'refusesCertificates'>;

@@ -1,6 +1,6 @@
 /** Lists the ids of the keys that have each label on a device. A key without a label is listed under its id. */
 import { onlyCopy } from '../keys/compact-record.ts';
-import type { Locator } from '../keys/key-record.ts';
+import type { KeyClass, Locator } from '../keys/key-record.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 type Name = Pick<Locator, 'class' | 'label' | 'id'>;
@@ -39,14 +39,20 @@ const NONE: ReadonlyMap<string, number> = new Map();
 
 const placeOf = ({ label, id }: Name): string => label || `id ${id}`;
 
-async function readLabels({ bound }: DeviceIndex): Promise<LabelList> {
+async function readLabels(
+  { bound }: DeviceIndex,
+  classes: readonly KeyClass[] = ['secret', 'private'],
+): Promise<LabelList> {
   const list = new LabelList();
-  for await (const batch of bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+  for await (const batch of bound.device.inventory({ classes, kcv: false }))
     for (const { locator } of batch) list.add(locator);
   return list;
 }
 
 export const allLabelsOn = (index: DeviceIndex): Promise<LabelList> => index.once('labels', () => readLabels(index));
+
+export const publicLabelsOn = (index: DeviceIndex): Promise<LabelList> =>
+  index.once('public labels', () => readLabels(index, ['public']));
 
 /** Keeps only the labels of several keys in memory. That is enough for a question about a key that is there. */
 export function repeatedLabelsOn(index: DeviceIndex): Promise<LabelList> {

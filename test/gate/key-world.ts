@@ -109,6 +109,10 @@ function bind(name: string, { adapter, conventions, keys, certificates, paddings
     read: async (key) => recordOf(name, find(key)),
     fingerprint: async ({ key, salt }) => fingerprintFor(find(key), salt),
     publicKey: async (key) => Buffer.from(find(key).material),
+    publicObjectsOf: async (key) =>
+      keys
+        .filter((each) => each.class === 'public' && each.material === find(key).material)
+        .map((each) => recordOf(name, each)),
     otherObjects: async () => certificates.map(certificate),
     readSamples: async ({ algorithms }) =>
       algorithms.map((each) => ({ state: paddings.includes(each) ? 'opened' : 'refused' })),

@@ -166,6 +166,7 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['a foreign key has its label', 'aes', [further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
     ['so it is on a YubiHSM', 'aes', [to(yubihsm), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
     ['its applications search by id', 'aes', [further('target', { ...FOREIGN, id: '02' }), allowing('name')], 'says', 'says', 'note', '-', 'says', 'run'],
+    ['a foreign public key has the label of its public key', 'signer', [further('target', { ...FOREIGN, id: '02', class: 'public' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
     ['a foreign key has its id', 'aes', [further('target', { ...FOREIGN, label: 'shop' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['a key of another class has its label', 'aes', [further('target', { ...FOREIGN, id: '02', class: 'private' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['two old keys have shared the label', 'aes', [further('old', { ...FOREIGN, id: '02' }), further('target', { ...FOREIGN, id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],

@@ -123,10 +123,11 @@ export class InReceipt implements CopyDescription {
   }
 
   rival(): Promise<Fact<Rival | null>> {
-    return this.#read(({ hasForeignNamesake, foreignId }): Fact<Rival | null> => {
+    return this.#read(({ hasForeignNamesake, foreignId, foreignPublicId }): Fact<Rival | null> => {
       if (hasForeignNamesake) return known({ by: 'label-and-id' });
       if (foreignId === undefined) return UNRECORDED;
-      return known(foreignId === null ? null : { by: 'label', id: foreignId });
+      if (foreignId !== null) return known({ by: 'label', id: foreignId });
+      return known(foreignPublicId === undefined ? null : { by: 'public-label', id: foreignPublicId });
     });
   }
 
