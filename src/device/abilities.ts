@@ -3,7 +3,7 @@
  * process is called by their names.
  */
 
-import type { KeyRecord, KeyRef } from '../keys/key-record.ts';
+import type { KeyClass, KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
 import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
 import type { SiteAnswer } from './receipts.ts';
@@ -38,6 +38,8 @@ interface ShowsContents {
    * digest. Absent: nobody knows what else the device holds.
    */
   otherObjects?(salt: Uint8Array | null): Promise<readonly OtherObject[]>;
+  /** Returns the names of the keys of these classes. It may answer from its last list, and from its own calls since. */
+  indexedNames?(classes: readonly KeyClass[]): Promise<readonly Pick<Locator, 'class' | 'label' | 'id'>[]>;
   /** Returns the objects that hold the public key of this private key, without reading the whole device. */
   publicObjectsOf?(key: KeyRef): Promise<readonly KeyRecord[]>;
   /** Returns sentences about what stays behind although the keys move. They block nothing. */

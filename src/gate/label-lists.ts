@@ -39,25 +39,34 @@ const NONE: ReadonlyMap<string, number> = new Map();
 
 const placeOf = ({ label, id }: Name): string => label || `id ${id}`;
 
-async function readLabels(
-  { bound }: DeviceIndex,
-  classes: readonly KeyClass[] = ['secret', 'private'],
-): Promise<LabelList> {
+const KEY_CLASSES: readonly KeyClass[] = ['secret', 'private'];
+
+async function readLabels({ bound }: DeviceIndex, classes: readonly KeyClass[]): Promise<LabelList> {
   const list = new LabelList();
   for await (const batch of bound.device.inventory({ classes, kcv: false }))
     for (const { locator } of batch) list.add(locator);
   return list;
 }
 
-export const allLabelsOn = (index: DeviceIndex): Promise<LabelList> => index.once('labels', () => readLabels(index));
+/** A plan or a run has listed the device already, and a second list would cost calls for each of its keys. */
+async function knownLabels(index: DeviceIndex, classes: readonly KeyClass[]): Promise<LabelList> {
+  const names = await index.bound.device.indexedNames?.(classes);
+  if (names === undefined) return await readLabels(index, classes);
+  const list = new LabelList();
+  for (const name of names) list.add(name);
+  return list;
+}
+
+export const allLabelsOn = (index: DeviceIndex): Promise<LabelList> =>
+  index.once('labels', () => knownLabels(index, KEY_CLASSES));
 
 export const publicLabelsOn = (index: DeviceIndex): Promise<LabelList> =>
-  index.once('public labels', () => readLabels(index, ['public']));
+  index.once('public labels', () => knownLabels(index, ['public']));
 
 /** Keeps only the labels of several keys in memory. That is enough for a question about a key that is there. */
 export function repeatedLabelsOn(index: DeviceIndex): Promise<LabelList> {
   return index.once('repeated labels', async () => {
-    const list = await readLabels(index);
+    const list = await readLabels(index, KEY_CLASSES);
     list.forgetUniqueLabels();
     return list;
   });

@@ -44,6 +44,7 @@ import {
   isKeyRef,
   isObjectClass,
   KEY_CLASSES,
+  type KeyClass,
   type KeyRecord,
   type KeyRef,
   type Locator,
@@ -62,7 +63,7 @@ import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
 import { locate } from './objects/locate.ts';
-import { parseName, put } from './objects/object-index.ts';
+import { type ObjectName, parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
 import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';
 import { publicObjectsOf, spkiOf } from './objects/public-half.ts';
@@ -386,6 +387,17 @@ export class Pkcs11Device
 
   async hasUnnamed(): Promise<boolean> {
     return await this.#token.guard('reading', 'look for empty objects', () => hasUnnamed(this.#token));
+  }
+
+  async indexedNames(classes: readonly KeyClass[]): Promise<readonly ObjectName[]> {
+    const token = this.#token;
+    await token.guard('reading', 'list the keys', () => token.ensureIndexed());
+    const names: ObjectName[] = [];
+    for (const [text] of token.index.entries()) {
+      const name = parseName(text);
+      if (classes.includes(name.class)) names.push(name);
+    }
+    return names;
   }
 
   async publicObjectsOf(key: KeyRef): Promise<readonly KeyRecord[]> {
