@@ -161,8 +161,9 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   // An AES key in Vault has no fingerprint, so only the ledger can lead to a copy that has got another name.
   const hasVault = Object.values(file.devices).some((device) => isKind(device, 'vault'));
   // Only the ledger knows for which old key a copy has got its name, if the two names differ.
+  // The run reports a state directory that cannot be used.
   const hasRenamedKeys = async () =>
-    options.hasNewNames === true || (await recordPaths(options.home, ['renames'])).length > 0;
+    options.hasNewNames === true || (await recordPaths(options.home, ['renames']).catch(() => [])).length > 0;
   const isAsking = async () =>
     bind.isAlone === true ||
     hasVault ||
