@@ -123,13 +123,11 @@ test.each([[[]], [['files.csv.new']], [['.keyferry']]])(
   },
 );
 
-test('an original that was copied over its result is converted again once its new row is gone', async () => {
+test('an original that was copied over its result is known by its digest, and converted again', async () => {
   const { fixture, content, read, remove, migrate } = await cutOver();
   remove('a.reencrypted.json');
   fixture.write('a', readFile(fixture, 'a.original'));
   remove('a.original');
-  expect(await migrate()).toMatch(/^exit 3: .*if it is under the old key, .*delete its row/);
-  fixture.write('files.csv.new', HEADING);
   expect(await migrate()).toMatch(/^exit 0: .*can go/);
   expect(read()).toEqual(content);
 });
