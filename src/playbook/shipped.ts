@@ -119,6 +119,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     'd0ac4c3f127309f929a2045ec1ac367f',
     'a6291307741216b28a2eb9ad7c66ce89',
     '9fe98cbb7662a1f0ad0d2272f7737f7a',
+    'bac718633d6905aa575ad20311c554a1',
   ],
   'cloudhsm-to-kms': [
     'd8165927226f8720f61d9bb8e1f23eb4',
@@ -127,6 +128,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     'c2f7748fb356ba00bae31a190ab07e68',
     '6b21df3575d554c58ce2e8a82c52098e',
     'bd143eda12c00ab01179c8f8a9ba99b2',
+    '751ddba952389dadb394232fb000f57c',
   ],
   'hsm-to-hsm': [
     '201f5d79ae3f1c49194e44e1fe71dc93',

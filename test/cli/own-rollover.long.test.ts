@@ -127,8 +127,9 @@ test('a named pair takes the place of a generated successor, which stays', async
   expect((await fixture.keyferry('check')).stdout).toContain('fits several keys');
   list(fixture, 'zone,');
   fixture.describe(`keys: keys.csv\n${STATED.replace('the new key', 'the adopted key')}`);
-  expect(work(await fixture.migrate(0))).toEqual({});
-  await fixture.retire(0, 1);
+  expect((await fixture.migrate(4)).check?.counts).toEqual({ 'taken-name': 1 });
+  expect(work(await fixture.migrate(0, '-i', 'allow_lost=name'))).toEqual({});
+  await fixture.retire(0, 1, '-i', 'allow_lost=name');
 });
 
 test('a named secret key is adopted, but never takes the place of another successor', async () => {
