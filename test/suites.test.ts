@@ -39,7 +39,7 @@ test.each(['soak', 'night'])('the %s tests run each file with their suffix, besi
 
 test('the workflow runs each shard of the soak tests', () => {
   const workflow = readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8');
-  const inMatrix = /shard: \[(.*)\]/.exec(workflow)?.[1]?.split(', ') ?? [];
+  const inMatrix = /shard:\s+\[([^\]]*)\]/.exec(workflow)?.[1]?.match(/[\w-]+/g) ?? [];
   const asRoot = /--shard (\w+)/.exec(workflow)?.[1];
   expect([...inMatrix, asRoot].sort()).toEqual(SHARDS.map(({ name }) => name).sort());
 });

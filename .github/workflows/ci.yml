@@ -52,7 +52,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [laws-1, laws-2, laws-3, laws-4, names, sequences, crashes, recovery, computers, services, integration, release, cli, others]
+        shard:
+          [
+            laws-1,
+            laws-2,
+            laws-3,
+            laws-4,
+            names,
+            sequences,
+            crashes,
+            recovery,
+            computers,
+            services,
+            integration,
+            release,
+            cli,
+            others,
+          ]
     container:
       image: node:20.19.0-bookworm
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
