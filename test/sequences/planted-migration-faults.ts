@@ -148,6 +148,8 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     name: 'an older state directory accepts a copy that only decrypts',
     replacements: [
       ['gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false'],
+      // The EC key has lost its proof with the state directory, and would keep the device for that reason.
+      ['gate/find-substitute.js', "ownership !== 'unproven'", 'true'],
       atStartOf(
         'plan/retirement/switched-off-keys.js',
         'async function insteadOfWeakCopy(draft, context)',
