@@ -6,7 +6,7 @@
 import { join, posix } from 'node:path';
 
 /**
- * What a database of the journals does with a record:
+ * Says how a database of the journals treats a record:
  * - `journal`: the database holds the record itself, and the state directory has at most a copy.
  * - `merged`: every computer gets every version, and the reader combines them.
  * - `per-computer`: as `merged`, but a version belongs to its computer, even if another one has the same bytes.
