@@ -75,6 +75,12 @@ export class RefusedPins {
     });
   }
 
+  /** Writes an answer of `recall` back, for example to take back an attempt that the device has not judged. */
+  async restore(serial: string, pin: Secret, earlier: RememberedPin | undefined): Promise<void> {
+    if (earlier === undefined) return await this.forget(serial, pin);
+    await this.#change((file) => ({ ...file, pins: { ...file.pins, [entryName(file, serial, pin)]: earlier } }));
+  }
+
   async #change(edit: (file: PinFile) => PinFile): Promise<void> {
     const lock = { path: this.#lockPath, waitMs: LOCK_WAIT_MS, purpose: 'the memory of refused PINs' };
     await withLock(lock, async () => {

@@ -256,7 +256,10 @@ export class Api {
       const reply = await this.send(call, { namespace: this.namespace });
       const token = (reply.body.auth as { readonly client_token?: string } | undefined)?.client_token;
       if (token !== undefined) return token;
-      if (isDeferred(reply) || reply.status === 307 || reply.status > 500) throw this.refusal(call, reply);
+      // Status 500 comes from a failing storage too. Only its text can show that Vault has judged the secret.
+      const isFailure = reply.status === 500 ? !/invalid|denied/i.test(errorText(reply)) : reply.status > 500;
+      if (isDeferred(reply) || reply.status === 307 || reply.status === 408 || isFailure)
+        throw this.refusal(call, reply);
       throw this.fail('credentials-refused', `Vault refused the AppRole login: ${errorText(reply)}.`, {
         hint: `Check the role id, and ${login.secretId === null ? 'add secret-id if the role needs one' : 'get a new secret id'}. A run goes on with: keyferry resume`,
       });

@@ -60,6 +60,9 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
     refused && `${device} cannot give its copy the restriction ${refused}`,
     unknown &&
       `${unknown} cannot be read on the old device${call}, so the key may have a restriction that its copy would lack`,
+    blocking.includes('quorum') &&
+      lost.quorum === HIDDEN &&
+      'if cloudhsm-cli was busy, repeat the command, and if it has refused the login, check the password and add --retry-pin',
     blocking.includes('usage-limit') && spentUses(lost),
     `to move it without, set ${allowing(blocking, allowed)}`,
   ];

@@ -21,6 +21,8 @@ export interface ToolOptions {
   readonly login: ToolLogin | null;
   /** Typed twice at the tool's own prompt. Never passed as a command-line argument. */
   readonly newPassword?: Secret;
+  /** True: reject with DoubtedLogin if the last command with this login was refused, perhaps for its password. */
+  readonly needsAcceptedLogin?: true;
 }
 
 export interface AdminTool {
@@ -44,6 +46,13 @@ export class ToolFailure extends Error {
   constructor(message: string, hasStarted: boolean) {
     super(message);
     this.hasStarted = hasStarted;
+  }
+}
+
+/** The command was not started. Somebody may have changed the password, so the login needs a new trial first. */
+export class DoubtedLogin extends ToolFailure {
+  constructor() {
+    super('it was not started, because the command before it was refused', false);
   }
 }
 
@@ -204,3 +213,10 @@ export interface KeyAttestation {
 
 /** True if the key availability check has refused the command (user guide, `working-client-sync`). */
 export const lacksSecondHsm = ({ message }: ToolRefusal): boolean => message.includes('available on at least 2 HSMs');
+
+/** The sentences of a throttled HSM in Client SDK 5 and 3 (user guide, `troubleshoot-hsm-throttling`). */
+const BUSY = /Response Code: 187\b|\b0x0*BB\b|could not queue the request|HSM is already busy/i;
+
+/** True if an HSM had no room for the request. The tool may say so inside or outside its JSON answer. */
+export const isBusy = (error: unknown): boolean =>
+  (error instanceof ToolRefusal || error instanceof ToolFailure) && BUSY.test(error.message);

@@ -70,7 +70,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
     async notes() {
       const unread = `keyferry has not read with whom the keys on ${name} are shared, or whether they need a quorum, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users. keyferry gives no new key a quorum.`;
       const isRead = rights === null || admin?.has('crypto-user') === true;
-      return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread])];
+      return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread]), ...((await quorums?.notes()) ?? [])];
     },
     async surroundings() {
       const ofToken = (await device.surroundings?.()) ?? {};

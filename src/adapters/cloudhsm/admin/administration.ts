@@ -13,6 +13,8 @@ import type { Secret } from '../../../keys/secret.ts';
 import { SECOND_HSM_ADVICE } from '../profile.ts';
 import {
   type AdminTool,
+  DoubtedLogin,
+  isBusy,
   isFields,
   type KeyAttestation,
   lacksSecondHsm,
@@ -27,7 +29,7 @@ import {
   userOfPin,
 } from './admin-tool.ts';
 
-import { tryLogin } from './native-tool.ts';
+import { tryLogin, withBusyRetry } from './tool-login.ts';
 import { tracedTool } from './traced-tool.ts';
 
 export interface AdministrationOptions {
@@ -120,7 +122,7 @@ export class Administration {
   /** Runs a command that changes nothing. */
   async read(what: string, command: Command): Promise<unknown> {
     try {
-      return await this.#run(command);
+      return await withBusyRetry(() => this.#run(command));
     } catch (error) {
       throw this.#explained(error, what, 'not-applied');
     }
@@ -247,13 +249,22 @@ export class Administration {
         hint: `Add it: ${setting}: { env: … }, as user:password.`,
       });
     }
-    try {
-      await this.#loggedIn(as, pin);
-    } catch (error) {
-      // The login failed, so the command itself did not run.
-      throw this.#explained(error, 'log in', 'not-applied');
+    for (;;) {
+      const login = this.#loggedIn(as, pin);
+      try {
+        await login;
+      } catch (error) {
+        // The login failed, so the command itself did not run.
+        throw this.#explained(error, 'log in', 'not-applied');
+      }
+      try {
+        return await tool.run(args, { login: { role: as, pin }, newPassword, needsAcceptedLogin: true });
+      } catch (error) {
+        if (!(error instanceof DoubtedLogin)) throw error;
+        // All commands that have waited share one new trial.
+        if (this.#logins.get(as) === login) this.#logins.delete(as);
+      }
     }
-    return await tool.run(args, { login: { role: as, pin }, newPassword });
   }
 
   /**
@@ -280,9 +291,9 @@ export class Administration {
     if (earlierLogin !== undefined) return earlierLogin;
     const login = tryLogin({ tool, device, serial, home, retryPin, role, pin });
     this.#logins.set(role, login);
-    // If the tool did not answer, the next command may log in again. A refused login stays refused.
+    // If the password was not judged, the next command may log in again. A refused login stays refused.
     login.catch((error) => {
-      if (error instanceof ToolFailure) this.#logins.delete(role);
+      if (error instanceof ToolFailure || error instanceof ToolRefusal) this.#logins.delete(role);
     });
     return login;
   }
@@ -299,6 +310,10 @@ export class Administration {
 
   #explained(error: unknown, what: string, outcome: 'not-applied' | 'unknown'): unknown {
     const changed = outcome === 'unknown' ? ' The cluster may have changed.' : '';
+    if (error instanceof Error && isBusy(error)) {
+      const message = `could not ${what}: the cluster is busy (cloudhsm-cli: ${error.message}).${changed}`;
+      return this.fail(outcome === 'unknown' ? 'outcome-unknown' : 'device-busy', message, { outcome, cause: error });
+    }
     if (error instanceof ToolRefusal) {
       const hint = lacksSecondHsm(error)
         ? `Check the cluster. If it has one HSM, ${SECOND_HSM_ADVICE}.`

@@ -22,8 +22,8 @@ const nameKey = (key: KeyRecord): string => `${idKey(key)}/${key.locator.label}`
 
 export class KeyQuorums {
   readonly #admin: Administration;
-  /** Resolves with null if the tool has failed. */
-  #listing: Promise<Listing | null> | undefined;
+  /** Resolves with the error if the tool has failed. */
+  #listing: Promise<Listing | KeyferryError> | undefined;
 
   constructor(admin: Administration) {
     this.#admin = admin;
@@ -31,6 +31,14 @@ export class KeyQuorums {
 
   dropListing(): void {
     this.#listing = undefined;
+  }
+
+  /** Says why the quorums of the keys that were read are unknown. Empty if they are known. */
+  async notes(): Promise<readonly string[]> {
+    const listing = await this.#listing;
+    return listing instanceof KeyferryError
+      ? [`The quorums of the keys are unknown. ${listing.message} ${listing.hint}`]
+      : [];
   }
 
   async addTo(key: KeyRecord): Promise<KeyRecord> {
@@ -43,7 +51,8 @@ export class KeyQuorums {
   /** Asks the tool again, at most once, if its earlier list lacks a key. */
   async *addToInventory(batches: AsyncIterable<readonly KeyRecord[]>): AsyncIterable<readonly KeyRecord[]> {
     const earlier = this.#listing;
-    const known = (await earlier)?.quorums;
+    const listing = await earlier;
+    const known = listing instanceof KeyferryError ? undefined : listing?.quorums;
     for await (const batch of batches) {
       const hasNewKey = batch.some((key) => canHaveQuorum(key) && known?.has(nameKey(key)) !== true);
       if (hasNewKey && this.#listing === earlier) this.dropListing();
@@ -52,14 +61,14 @@ export class KeyQuorums {
   }
 }
 
-function quorumIn(listing: Listing | null, key: KeyRecord): string | undefined {
-  if (listing === null) return HIDDEN;
+function quorumIn(listing: Listing | KeyferryError, key: KeyRecord): string | undefined {
+  if (listing instanceof KeyferryError) return HIDDEN;
   if (listing.quorums.has(nameKey(key))) return listing.quorums.get(nameKey(key));
   // The tool may show another label, for example if the label is not text.
   return listing.guardedIds.has(idKey(key)) ? HIDDEN : undefined;
 }
 
-async function list(admin: Administration): Promise<Listing | null> {
+async function list(admin: Administration): Promise<Listing | KeyferryError> {
   const quorums = new Map<string, string | undefined>();
   const guardedIds = new Set<string>();
   try {
@@ -72,7 +81,7 @@ async function list(admin: Administration): Promise<Listing | null> {
       if (quorum !== undefined) guardedIds.add(id);
     }
   } catch (error) {
-    if (error instanceof KeyferryError) return null;
+    if (error instanceof KeyferryError) return error;
     throw error;
   }
   return { quorums, guardedIds };

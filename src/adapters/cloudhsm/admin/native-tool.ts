@@ -5,19 +5,15 @@
  */
 import { spawn } from 'node:child_process';
 import { asQuotaWait } from '../../../device/quota-waits.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
-import { RefusedPins } from '../../../storage/refused-pins.ts';
 import {
   type AdminTool,
+  DoubtedLogin,
+  isBusy,
   lacksSecondHsm,
-  readUsers,
-  sameUser,
   ToolFailure,
   type ToolOptions,
   ToolRefusal,
-  type ToolRole,
-  userOfPin,
 } from './admin-tool.ts';
 
 export interface NativeToolOptions {
@@ -42,16 +38,27 @@ const MAX_UNANSWERED_AHEAD = 2;
 export function nativeTool(options: NativeToolOptions): AdminTool {
   let queue: Promise<unknown> = Promise.resolve();
   let unanswered = 0;
+  /** Each command in the queue would otherwise count as a wrong attempt after a password was changed. */
+  const doubtedPins = new WeakSet<Secret>();
   const runAfter = async (earlier: Promise<unknown>, args: readonly string[], call: ToolOptions): Promise<unknown> => {
     const unansweredBefore = unanswered;
     await asQuotaWait(options.device, earlier);
     if (unanswered - unansweredBefore >= MAX_UNANSWERED_AHEAD)
       throw new ToolFailure('it was not started, because earlier commands got no answer', false);
+    const pin = call.login?.pin;
+    if (call.needsAcceptedLogin && pin !== undefined && doubtedPins.has(pin)) throw new DoubtedLogin();
     const result = await runProcess(options, args, call).catch((error: unknown) => {
       unanswered += 1;
       throw error;
     });
-    return readAnswer(result, call);
+    if (pin === undefined) return readAnswer(result, call);
+    doubtedPins.delete(pin);
+    try {
+      return readAnswer(result, call);
+    } catch (error) {
+      if (error instanceof ToolRefusal && !isBusy(error) && !lacksSecondHsm(error)) doubtedPins.add(pin);
+      throw error;
+    }
   };
   return {
     run(args, call) {
@@ -168,66 +175,4 @@ function deferred<T>(): {
     reject = onReject;
   });
   return { promise, resolve, reject };
-}
-
-export interface ToolLoginOptions {
-  readonly tool: AdminTool;
-  /** Name in the devices file, for errors. */
-  readonly device: string;
-  /** Serial number of the token. Refused passwords are remembered for each token. */
-  readonly serial: string;
-  readonly role: ToolRole;
-  readonly pin: Secret;
-  /** Absolute path of the state directory. */
-  readonly home: string;
-  readonly retryPin: boolean;
-}
-
-/** A command that every logged-in user can run and that changes nothing. */
-const TRIAL = ['key', 'list', '--max-items', '1'];
-
-/**
- * The password is not tried again after this many logins without an answer, because each of them may have counted as a
- * wrong attempt.
- */
-const UNANSWERED_TRIES = 4;
-
-/**
- * Tries a login once, before the first real command. The tool logs in again with every command, and five wrong
- * passwords lock the user. So this function first checks that the user is not locked, and then runs one harmless
- * command. If the tool refuses it, no process with this state directory tries the password again, until the secret
- * changes or the operator gives --retry-pin. The tool does not say whether the password was the reason, so every
- * refusal counts, except that of the key availability check. Rejects with `login-refused`, `login-remembered`,
- * `login-risky` or `pin-locked`, or with a ToolFailure or ToolRefusal.
- */
-export async function tryLogin(options: ToolLoginOptions): Promise<void> {
-  const { tool, device, serial, pin, role } = options;
-  const who = `${role} ${userOfPin(pin)}`;
-  const fail = (code: 'login-refused' | 'login-remembered' | 'login-risky' | 'pin-locked', message: string) =>
-    new KeyferryError(code, `${device}: ${message}`, { device, operation: 'login' });
-  const memory = new RefusedPins(options.home);
-  const name = `${serial}/${role}`;
-  const remembered = options.retryPin ? undefined : memory.recall(name, pin);
-  if (remembered?.state === 'refused') {
-    throw fail('login-remembered', `the login of the ${who} failed at ${remembered.at} and was not tried again.`);
-  }
-  if ((remembered?.unanswered ?? 0) >= UNANSWERED_TRIES) {
-    throw fail('login-risky', `the last ${UNANSWERED_TRIES} logins of the ${who} were never answered.`);
-  }
-  const users = readUsers(await tool.run(['user', 'list'], { login: null })) ?? [];
-  const user = users.find((each) => sameUser(each.name, userOfPin(pin)) && each.role === role);
-  if (user?.isLocked === true) throw fail('pin-locked', `the ${who} is locked.`);
-  if (user === undefined) throw fail('login-refused', `the cluster has no ${who}; no password was tried.`);
-  await memory.remember(name, pin, device, 'trying');
-  try {
-    await tool.run(TRIAL, { login: { role, pin } });
-  } catch (error) {
-    if (!(error instanceof ToolRefusal)) throw error;
-    // Only a user who has logged in gets an answer about a key.
-    if (!lacksSecondHsm(error)) {
-      await memory.remember(name, pin, device, 'refused');
-      throw fail('login-refused', `the first command as ${who} was refused: ${error.message}.`);
-    }
-  }
-  await memory.forget(name, pin);
 }

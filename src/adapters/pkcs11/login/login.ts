@@ -8,6 +8,7 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLuna, LUNA_ROLE_ADVICE } from '../../../device/luna.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
@@ -73,6 +74,9 @@ const NOT_TRIED: ReadonlySet<number> = new Set([
   0x104, // CKR_USER_ANOTHER_ALREADY_LOGGED_IN
 ]);
 
+/** The device had no room for the call. Client SDK 3 of CloudHSM says so with CKR_OPERATION_ACTIVE ("HSM throttling"). */
+const BUSY: ReadonlySet<number> = new Set([CKR.OPERATION_ACTIVE, CKR.SESSION_COUNT, CKR.TOKEN_RESOURCE_EXCEEDED]);
+
 /** Sources: CloudHSM user guide, "Authenticate to the PKCS #11 library"; Yubico, "YubiHSM 2 PKCS#11 module". */
 const PIN_FORMS =
   'Write the secret of "pin:" in the form that the module needs. AWS CloudHSM: user:password. YubiHSM: the four hex digits of the ' +
@@ -112,13 +116,14 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
   };
 }
 
-type PinMemory = Pick<RefusedPins, 'recall' | 'remember' | 'forget'>;
+type PinMemory = Pick<RefusedPins, 'recall' | 'remember' | 'forget' | 'restore'>;
 
 /** For PINs that somebody enters at the device, because keyferry does not know them. */
 const NO_MEMORY: PinMemory = {
   recall: () => undefined,
   remember: async () => undefined,
   forget: async () => undefined,
+  restore: async () => undefined,
 };
 
 /** Fewer attempts than devices allow by default before they lock the PIN: CloudHSM allows five, Luna ten. */
@@ -128,8 +133,8 @@ const UNANSWERED_TRIES = 4;
  * The security officer of a Luna can lower its limit with partition policy 20, which PKCS#11 does not show.
  * https://thalesdocs.com/gphsm/luna/7/docs/network/Content/admin_partition/partition_roles/partition_login.htm
  */
-const mayLockEarly = ({ model }: TokenInfo, { hasDefaultLimit }: LoginGuardOptions): boolean =>
-  /luna/i.test(model) && hasDefaultLimit !== true;
+const mayLockEarly = (token: TokenInfo, { hasDefaultLimit }: LoginGuardOptions): boolean =>
+  isLuna(token) && hasDefaultLimit !== true;
 
 /**
  * True if a process was probably killed before the device answered. The PIN may be tried again then, unlike a PIN that
@@ -167,7 +172,7 @@ async function guardedLogin(attempt: Attempt, maxTries: number): Promise<void> {
     await module.C_Login(session, userType, pin.reveal());
   } catch (error) {
     if (!(error instanceof CryptokiError)) throw error;
-    if (error.value !== CKR.USER_ALREADY_LOGGED_IN) throw await reconcileFailure(attempt, error);
+    if (error.value !== CKR.USER_ALREADY_LOGGED_IN) throw await reconcileFailure(attempt, error, remembered);
   }
   await memory.forget(account, pin);
 }
@@ -183,7 +188,11 @@ const NO_LOGIN = 'If this token has no login at all, delete "pin:" from its entr
 
 const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
 
-async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise<KeyferryError> {
+async function reconcileFailure(
+  attempt: Attempt,
+  error: CryptokiError,
+  earlier: RememberedPin | undefined,
+): Promise<KeyferryError> {
   const { token, pin, account, memory, options } = attempt;
   const native = { name: ckrName(error.value), value: error.value };
   const isPinUnwanted = memory !== NO_MEMORY && hasPinPad(token);
@@ -192,11 +201,15 @@ async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise
     if (error.value === CKR.PIN_LOCKED) return lockedError(attempt, native);
     return loginError(attempt, 'login-refused', `refused the PIN (${native.name})`, {
       native,
-      hint: `${isPinUnwanted ? `${PIN_PAD} ` : ''}Find out how many attempts are left, and correct the secret. Then run "keyferry devices --retry-pin" once. Until then, other machines may not log in to this token either.`,
+      hint: `${isPinUnwanted ? `${PIN_PAD} ` : ''}${isLuna(token) ? `${LUNA_ROLE_ADVICE} ` : ''}Find out how many attempts are left, and correct the secret. Then run "keyferry devices --retry-pin" once. Until then, other machines may not log in to this token either.`,
     });
   }
+  if (BUSY.has(error.value)) {
+    await memory.restore(account, pin, earlier);
+    return loginError(attempt, 'device-busy', `was too busy for a login (${native.name})`, { native });
+  }
   if (NOT_TRIED.has(error.value)) {
-    await memory.forget(account, pin);
+    await memory.restore(account, pin, earlier);
     if (error.value === CKR.ARGUMENTS_BAD) {
       const what = `does not accept a PIN of this form (${native.name}); the PIN was not tried`;
       return loginError(attempt, 'login-refused', what, { native, hint: isPinUnwanted ? PIN_PAD : PIN_FORMS });
@@ -208,8 +221,12 @@ async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise
         : {}),
     });
   }
-  // A token that demands no login may refuse one with any code.
-  if (!demandsLogin(token)) await memory.remember(account, pin, options.device, 'refused');
+  const trying = memory.recall(account, pin);
+  // A failure does not take back the refusal that --retry-pin has set aside for one attempt.
+  if (earlier?.state === 'refused') await memory.restore(account, pin, earlier);
+  // A token that demands no login may refuse one with any code. The PIN then waits for --retry-pin, but is not wrong.
+  else if (!demandsLogin(token) && trying !== undefined)
+    await memory.restore(account, pin, { ...trying, unanswered: UNANSWERED_TRIES });
   return loginError(
     attempt,
     'device-unreachable',
@@ -217,7 +234,7 @@ async function reconcileFailure(attempt: Attempt, error: CryptokiError): Promise
     {
       native,
       outcome: 'unknown',
-      hint: 'Check that the device works and how many attempts are left, then pass --retry-pin.',
+      hint: 'The PIN may be right, because a busy device fails like this too. Check that the device works and how many attempts are left, then pass --retry-pin.',
     },
   );
 }

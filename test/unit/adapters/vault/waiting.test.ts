@@ -171,3 +171,27 @@ describe('a standby', () => {
     expect([refused, writtenAt.length]).toMatchObject([{ code: 'key-stale', outcome: 'not-applied' }, 2]);
   });
 });
+
+test.each([
+  [500, 'failed to read from storage: context deadline exceeded', false],
+  [408, 'request timeout', false],
+  [500, 'invalid secret id', true],
+  [400, 'invalid role or secret ID', true],
+])('an AppRole login that ends with %i "%s" counts as refused: %s', async (status, text, isRefused) => {
+  let logins = 0;
+  const send = async (): Promise<Reply> => {
+    logins += 1;
+    return { status, body: { errors: [text] } };
+  };
+  const api = new Api(
+    { send, close: () => undefined },
+    { mount: 'approle', roleId: 'role', secretId: null },
+    { name: 'vault', trace: (_call, work) => work(), notice: () => undefined },
+  );
+  const read = () => ended(api.reply({ method: 'GET', path: 'transit/keys/a' }));
+  await read();
+  expect([((await read()) as { code: string }).code === 'credentials-refused', logins === 1]).toEqual([
+    isRefused,
+    isRefused,
+  ]);
+});

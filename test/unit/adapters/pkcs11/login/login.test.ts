@@ -266,3 +266,41 @@ async function loginCode(at: string): Promise<string> {
   const error: unknown = await guard.login(token.module(), 5n, token.info(), RIGHT).catch((caught: unknown) => caught);
   return error instanceof KeyferryError ? error.code : 'in';
 }
+
+describe('a busy device', () => {
+  test.each([CKR.OPERATION_ACTIVE, CKR.SESSION_COUNT, CKR.TOKEN_RESOURCE_EXCEEDED])(
+    'that says so with %i uses up no attempt',
+    async (value) => {
+      token.model = 'Luna K7';
+      token.fault = new CryptokiError('C_Login', value);
+      expect([await login(RIGHT), await login(RIGHT)]).toEqual(['device-busy', 'device-busy']);
+      token.fault = undefined;
+      expect(await login(RIGHT)).toBe('in');
+    },
+  );
+
+  test('has not refused the PIN, also if its flags demand no login', async () => {
+    token.flags = 0;
+    token.fault = new CryptokiError('C_Login', CKR.FUNCTION_FAILED);
+    expect(await login(RIGHT)).toBe('device-unreachable');
+    expect(memory()).not.toContain('"refused"');
+  });
+
+  test.each([CKR.OPERATION_ACTIVE, CKR.FUNCTION_FAILED, CKR.SESSION_CLOSED])(
+    'does not take back an earlier refusal with %i',
+    async (value) => {
+      await login(WRONG);
+      token.fault = new CryptokiError('C_Login', value);
+      await login(WRONG, { retryPin: true });
+      expect(await login(WRONG)).toBe('login-remembered');
+    },
+  );
+});
+
+test('a Luna that refuses a password names the role that keyferry needs', async () => {
+  token.model = 'Luna K7';
+  const guard = createLoginGuard({ home, device: 'old', retryPin: false });
+  await expect(guard.login(token.module(), 5n, token.info(), WRONG)).rejects.toMatchObject({
+    hint: expect.stringContaining('Crypto Officer'),
+  });
+});
