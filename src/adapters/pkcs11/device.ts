@@ -366,6 +366,10 @@ export class Pkcs11Device
     ]);
   }
 
+  async notes(): Promise<readonly string[]> {
+    return this.#token.unauthorisedKeys?.notes(this.#token.name) ?? [];
+  }
+
   async surroundings(): Promise<Surroundings> {
     const all = await this.#token.guard('reading', 'read the certificates', () => allCertificates(this.#token));
     return { certificates: [...all].flatMap(([id, certificates]) => certificates.map((each) => ({ ...each, id }))) };

@@ -6,6 +6,7 @@
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
+import { isLuna } from '../../device/luna.ts';
 import { isConstantSerial, taggedSerial } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -22,7 +23,7 @@ import { SessionPool } from './login/session-pool.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
 import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
-import { CKM, CKR, CKU } from './module/constants.ts';
+import { CKF, CKM, CKR, CKU } from './module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from './module/cryptoki.ts';
 import { attempt } from './module/optional-calls.ts';
 import { withRetriedReads } from './module/retried-reads.ts';
@@ -82,10 +83,15 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     options.profile,
     options.sessions,
   );
-  const module = withRetriedReads(isSoftHsm(info) ? withSafeSearches(paced) : paced, testable);
+  const unauthorisedKeys = isLuna({ adapter: options.profile.adapter, model: info.model })
+    ? new (await import('./module/unauthorised-keys.ts')).UnauthorisedKeys()
+    : undefined;
+  const guarded = unauthorisedKeys?.guard(paced) ?? paced;
+  const module = withRetriedReads(isSoftHsm(info) ? withSafeSearches(guarded) : guarded, testable);
   const isLoginRequired = options.profile.needsLogin === true || demandsLogin(info);
   let access: Access | null = isLoginRequired ? null : accessWithoutLogin(info, options.hasPin ?? true);
   let isPinTyped = false;
+  const loginInfo = isLoginRequired ? { ...info, flags: info.flags | CKF.LOGIN_REQUIRED } : info;
   const connection = new Connection({
     device: name,
     module,
@@ -98,7 +104,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       const pin = await options.pin();
       isPinTyped = pin.reveal() === '';
       try {
-        await options.login.login(module, session, info, pin);
+        await options.login.login(module, session, loginInfo, pin);
         access = 'logged-in';
       } catch (error) {
         // A token that has accepted a login before certainly has one.
@@ -116,6 +122,8 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       } catch (error) {
         // The key may have another PIN. Only this key cannot be used then, and a proof can use it in another way.
         if (!(error instanceof KeyferryError)) throw error;
+        if (error.code === 'device-busy')
+          throw new CryptokiError('C_Login', CKR.TOKEN_RESOURCE_EXCEEDED, error.message);
         throw new CryptokiError('C_Login', CKR.USER_NOT_LOGGED_IN, error.message);
       }
     },
@@ -139,6 +147,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
       access: access ?? 'logged-in',
       mechanisms,
       abilities,
+      unauthorisedKeys,
     });
     connection.onLoginLost = () => token.dropHandles();
     const [, canDigestKeys, trust] = await allOf([
@@ -198,7 +207,7 @@ async function usageLimitsOf(
   { profile, capabilities }: OpenPkcs11Options,
   info: TokenInfo,
 ): Promise<Token['usageLimits']> {
-  if (profile.adapter !== 'luna-classic' && !/luna/i.test(info.model)) return undefined;
+  if (!isLuna({ adapter: profile.adapter, model: info.model })) return undefined;
   const { UsageLimits } = await import('./module/usage-limits.ts');
   return new UsageLimits(capabilities?.useLimitedKeys === true);
 }
@@ -206,7 +215,7 @@ async function usageLimitsOf(
 async function makeToken(
   options: OpenPkcs11Options,
   connection: Connection,
-  known: Pick<Token, 'info' | 'isPinTyped' | 'access' | 'mechanisms' | 'abilities'>,
+  known: Pick<Token, 'info' | 'isPinTyped' | 'access' | 'mechanisms' | 'abilities' | 'unauthorisedKeys'>,
 ): Promise<Token> {
   const { info } = known;
   const { name, profile, capabilities = {} } = options;

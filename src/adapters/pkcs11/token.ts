@@ -28,6 +28,7 @@ import {
 } from './module/cryptoki.ts';
 import { answerOrRefusal, attempt } from './module/optional-calls.ts';
 import { type PartialReading, partialReadings, UnreadAttributes } from './module/retried-reads.ts';
+import type { UnauthorisedKeys } from './module/unauthorised-keys.ts';
 import type { UsageLimits } from './module/usage-limits.ts';
 import { KeyCache } from './objects/key-cache.ts';
 import { checkValueIn, type FactsRequest, type KeyFacts, NAMING, nameIn, readFacts } from './objects/key-facts.ts';
@@ -63,6 +64,7 @@ export type TokenOptions = Pick<
   | 'storesCertificates'
   | 'canSwitchOff'
   | 'usageLimits'
+  | 'unauthorisedKeys'
   | 'abilities'
 >;
 
@@ -91,6 +93,8 @@ export class Token implements TokenCalls {
   readonly canSwitchOff?: boolean | undefined;
   /** Only for a Luna. */
   readonly usageLimits?: UsageLimits | undefined;
+  /** Only on a Luna. */
+  readonly unauthorisedKeys?: UnauthorisedKeys | undefined;
   readonly abilities: Readonly<Omit<Abilities, 'onlyDecryptsTripleDes'>> & Pick<Abilities, 'onlyDecryptsTripleDes'>;
   /** The latest salt of a call, which Pkcs11Device sets. With it, fingerprints distinguish keys with the same name. */
   salt: Uint8Array | null = null;
@@ -118,6 +122,7 @@ export class Token implements TokenCalls {
     this.storesCertificates = options.storesCertificates;
     this.canSwitchOff = options.canSwitchOff;
     this.usageLimits = options.usageLimits;
+    this.unauthorisedKeys = options.unauthorisedKeys;
     this.abilities = options.abilities;
   }
 

@@ -53,6 +53,8 @@ export async function wrapRefusal(
 }
 
 async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts | null): Promise<Refusal | null> {
+  const unauthorised = token.unauthorisedKeys?.refusalOf(payload.handle) ?? null;
+  if (unauthorised !== null) return { code: 'key-not-permitted', reason: unauthorised };
   const reason = await whyStaying(token, payload, wrapping?.attributes.trusted === true);
   if (reason === null) return null;
   const { extractable, wrapWithTrusted } = payload.attributes;

@@ -1,5 +1,6 @@
 /** Selects the token that the devices file names, among all tokens of a PKCS#11 module. */
 import { inParallel } from '../../../device/in-parallel.ts';
+import { isNShield } from '../../../device/nshield.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { asKeyferryError } from '../module/ckr-errors.ts';
 import { CKF, CKR } from '../module/constants.ts';
@@ -33,9 +34,9 @@ export async function selectToken(
   { mayShareSerials }: Pick<Pkcs11Profile, 'mayShareSerials'> = {},
   atOnce = 1,
 ): Promise<TokenInfo> {
-  const tokens = await listTokens(name, module, atOnce);
+  const tokens = await usableTokens(name, module, atOnce);
   const slot = selector.slotText ?? selector.slot;
-  const matches = tokens.filter(
+  const named = tokens.filter(
     (token) =>
       (selector.token === undefined || token.label === selector.token) &&
       (selector.serial === undefined || token.serial === selector.serial) &&
@@ -43,6 +44,9 @@ export async function selectToken(
       (selector.model === undefined || token.model === selector.model) &&
       (slot === undefined || token.slot === BigInt(slot)),
   );
+  // The accelerator must not stand in for a card set that is missing, so only its own name selects it.
+  const isChosen = (selector.token ?? selector.serial ?? slot) !== undefined && !named.some(isInitialised);
+  const matches = isChosen ? named : named.filter(isInitialised);
   const [only] = matches;
   if (only === undefined) {
     const isEmpty = tokens.length === 0;
@@ -65,12 +69,21 @@ export async function selectToken(
     : only;
 }
 
-export async function listTokens(name: string, module: Cryptoki, atOnce = 1): Promise<TokenInfo[]> {
+const isInitialised = ({ flags }: TokenInfo): boolean => (flags & CKF.TOKEN_INITIALIZED) !== 0;
+
+/** Returns the tokens to offer. The accelerator of an nShield is among them only if there is no other token. */
+export async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
+  const tokens = await usableTokens(name, module, 1);
+  return tokens.some(isInitialised) ? tokens.filter(isInitialised) : tokens;
+}
+
+async function usableTokens(name: string, module: Cryptoki, atOnce: number): Promise<TokenInfo[]> {
   try {
     const read = (slot: bigint): Promise<TokenInfo | null> => duringOtherLogins(() => readToken(module, slot));
     const tokens = await inParallel(await module.C_GetSlotList(true), atOnce, read);
-    // SoftHSM always shows one additional token that is not initialised.
-    return tokens.flatMap((info) => (info !== null && (info.flags & CKF.TOKEN_INITIALIZED) !== 0 ? info : []));
+    // SoftHSM always shows one additional token that is not initialised. The accelerator of an nShield holds keys
+    // without that flag (https://github.com/OpenSC/libp11/issues/489).
+    return tokens.flatMap((info) => (info !== null && (isInitialised(info) || isNShield(info)) ? info : []));
   } catch (error) {
     throw asKeyferryError(error, { device: name, operation: 'list the tokens', effect: 'reading' });
   }

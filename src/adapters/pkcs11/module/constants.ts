@@ -160,7 +160,11 @@ export const LUNA_CKM = {
 } as const;
 
 /** Return values of Thales Luna (joelhockey/jacknji11, CKR.java; ThalesGroup/pycryptoki, defines.py). */
-export const LUNA_CKR = { CONTAINER_OBJECT_STORAGE_FULL: 0x8000002c, KEY_NOT_ACTIVE: 0x80000136 } as const;
+export const LUNA_CKR = {
+  CONTAINER_OBJECT_STORAGE_FULL: 0x8000002c,
+  KEY_NOT_AUTHORIZED: 0x80000097,
+  KEY_NOT_ACTIVE: 0x80000136,
+} as const;
 
 /** From ThalesGroup/pycryptoki, `defines.py`. */
 export const LUNA_CKA = { USAGE_COUNT: 0x8000_0101, USAGE_LIMIT: 0x8000_0200 } as const;

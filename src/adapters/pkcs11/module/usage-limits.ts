@@ -9,7 +9,7 @@ import { CKR, LUNA_CKA } from './constants.ts';
 import { type AttributeReading, type Cryptoki, CryptokiError, type Handle } from './cryptoki.ts';
 
 /** The calls that use a key. It is their third argument. */
-const USING_CALLS: ReadonlyMap<PropertyKey, string> = new Map([
+export const USING_CALLS: ReadonlyMap<PropertyKey, string> = new Map([
   ['encrypt', 'C_Encrypt'],
   ['decrypt', 'C_Decrypt'],
   ['sign', 'C_Sign'],

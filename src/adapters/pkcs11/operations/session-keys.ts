@@ -66,28 +66,39 @@ async function make(token: Token, way: SessionKeyWay, value: Uint8Array, use: nu
     const template = [...AES_SESSION_KEY, ...attributes, { type: CKA.VALUE, value }];
     return await pool.use((session) => module.C_CreateObject(session, template));
   }
-  const oaep = [...token.abilities.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
-  const kek = await pool.use((session) =>
-    module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, [
+  const withKek = async (extra: number, work: (kek: Handle) => Promise<Handle>): Promise<Handle> => {
+    const template = [
       ...AES_SESSION_KEY,
       ulongAttribute(CKA.VALUE_LEN, 16),
-      boolAttribute(CKA.ENCRYPT, true),
       boolAttribute(CKA.UNWRAP, true),
-      ...(oaep === undefined ? [] : [boolAttribute(CKA.EXTRACTABLE, true)]),
-    ]),
-  );
-  try {
-    const kekBytes = oaep === undefined ? null : await pool.use((session) => takeOut(token, session, kek, oaep));
+      boolAttribute(extra, true),
+    ];
+    const kek = await pool.use((session) => module.C_GenerateKey(session, { type: CKM.AES_KEY_GEN }, template));
+    try {
+      return await work(kek);
+    } finally {
+      await discard(token, kek);
+    }
+  };
+  const byEncryption = (): Promise<Handle> =>
+    withKek(CKA.ENCRYPT, async (kek) => {
+      const wrapped = await wrapBlocks(value, (block) =>
+        pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, kek, block)),
+      );
+      return await unwrapSessionKey(token, keyWrap, kek, wrapped, attributes);
+    });
+  const oaep = [...token.abilities.wrap.values()].find(({ kind, isProven }) => kind === 'rsa-oaep' && isProven);
+  if (oaep === undefined) return await byEncryption();
+  // Partition policy 10 of a Luna can forbid a key that both unwraps and encrypts, so this way comes first.
+  return await withKek(CKA.EXTRACTABLE, async (kek) => {
+    const kekBytes = await pool.use((session) => takeOut(token, session, kek, oaep));
+    if (kekBytes === null) return await byEncryption();
     const wrapped = await wrapBlocks(value, async (block) =>
-      kekBytes === null
-        ? await pool.use((session) => module.encrypt(session, { type: CKM.AES_ECB }, kek, block))
-        : createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
+      createCipheriv('aes-128-ecb', kekBytes, null).setAutoPadding(false).update(block),
     );
-    kekBytes?.fill(0);
+    kekBytes.fill(0);
     return await unwrapSessionKey(token, keyWrap, kek, wrapped, attributes);
-  } finally {
-    await discard(token, kek);
-  }
+  });
 }
 
 /**

@@ -1,0 +1,60 @@
+/** Keys and partitions of a Luna with stricter rules than the defaults. */
+import { expect, test } from 'vitest';
+import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
+import { CKA, CKR, LUNA_CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/driver.ts';
+import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
+import { makeKey, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
+
+const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, model: 'Luna K7' }));
+
+test.each([
+  ['luna-classic', {}],
+  ['pkcs11', { profile: NEUTRAL_PROFILE }],
+])('with the adapter %s, a key that needs authorisation is tried once', async (_adapter, open) => {
+  let [isGuarded, refusals] = [false, 0];
+  const refuse = (): never => {
+    refusals += 1;
+    throw new CryptokiError('C_Encrypt', LUNA_CKR.KEY_NOT_AUTHORIZED);
+  };
+  const { device } = await openStubbed({
+    open,
+    personality: { tokens },
+    stub: (real) => ({
+      encrypt: (...args) => (isGuarded ? refuse() : real.encrypt(...args)),
+      decrypt: (...args) => (isGuarded ? refuse() : real.decrypt(...args)),
+    }),
+  });
+  const [key, other] = [await makeKey(device), await makeKey(device, { label: 'other' })];
+  const request = { salt: SALT, methods: ['encrypt-ecb', 'decrypt-ecb'] } as const;
+  isGuarded = true;
+  expect([await device.fingerprint({ ...request, key }), await device.fingerprint({ ...request, key })]).toEqual([
+    null,
+    null,
+  ]);
+  isGuarded = false;
+  expect(refusals).toBe(1);
+  expect(await device.fingerprint({ ...request, key: other })).not.toBeNull();
+  expect(await device.preview('wrap-key', [{ key, mechanism: 'rsa-oaep-sha1' }], null)).toMatchObject([
+    [{ level: 'block', reason: expect.stringContaining('CKR_KEY_NOT_AUTHORIZED') }],
+  ]);
+  expect(await device.notes()).toEqual([expect.stringContaining('per-key authorisation')]);
+});
+
+test('a key that only wraps has a fingerprint on a partition that forbids multipurpose keys', async () => {
+  const isOn = (template: readonly Attribute[], type: number): boolean =>
+    template.some((each) => each.type === type && each.value instanceof Uint8Array && each.value[0] === 1);
+  const { device } = await openStubbed({
+    personality: lunaClassicPersonality({ members: 1, label: 'generic', serial: 'L1', pin: '1234' }),
+    stub: (real) => ({
+      C_GenerateKey: (session, mechanism, template) => {
+        if (isOn(template, CKA.ENCRYPT) && isOn(template, CKA.UNWRAP))
+          throw new CryptokiError('C_GenerateKey', CKR.TEMPLATE_INCONSISTENT);
+        return real.C_GenerateKey(session, mechanism, template);
+      },
+    }),
+  });
+  const key = await makeKey(device, { purpose: 'wrapping', extractable: undefined });
+  expect(await device.fingerprint({ key, salt: SALT, methods: ['wrap-kw'] })).toMatchObject({ method: 'wrap-kw' });
+});
