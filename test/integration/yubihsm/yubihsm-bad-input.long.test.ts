@@ -7,6 +7,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { getLogEntries, setLogIndex } from '../../../src/adapters/yubihsm/commands/audit-log.ts';
+import { COMMAND } from '../../../src/adapters/yubihsm/wire/frame.ts';
 import { serveConnector } from '../../../src/simulators/yubihsm/connector-server.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { type CliResult, lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
@@ -155,4 +157,54 @@ it('a full log stops the run with a reason, and a resume finishes it when there 
   const resumed = await fixture.keyferry('resume');
   expect(lastJson(resumed)).toMatchObject({ state: 'done', summary: { migrated: 1 }, leftovers: [] });
   expect((await fixture.keyferry('keys', 'token')).stdout).toBe(before);
+});
+
+it('a log that records every command does not lead in a circle: the advice moves six keys', async () => {
+  const { device, settings } = await servedDevice();
+  const fixture = aFixture(settings, { PASSWORD: 'password' });
+  fixture.write('make.yaml', made(...[1, 2, 3, 4, 5, 6].map((number) => EC_KEY.replace('payments-ec', `k${number}`))));
+  expect((await fixture.keyferry('run', 'make.yaml', '--yes')).code).toBe(0);
+  /** Sets options like an operator, and frees the log before and afterwards. */
+  const operate = async (...options: readonly (readonly [number, Uint8Array])[]): Promise<void> => {
+    const client = await DeviceClient.open(device);
+    const freeLog = async (): Promise<void> => {
+      const last = getLogEntries.decode(await client.call('get-log-entries'), undefined).entries.at(-1);
+      if (last !== undefined) await client.call('set-log-index', setLogIndex.encode(last));
+    };
+    await freeLog();
+    for (const [tag, value] of options) await client.call('set-option', Uint8Array.of(tag, 0, value.length, ...value));
+    await freeLog();
+    await client.call('close-session');
+  };
+  const [FORCE_AUDIT, COMMAND_AUDIT] = [1, 3];
+  // Yubico's own tests record these commands, and firmware up to 2.3.0 does so by default.
+  const reader = await DeviceClient.open(device);
+  const commands = (await reader.call('get-option', Uint8Array.of(COMMAND_AUDIT))).filter((_byte, at) => at % 2 === 0);
+  await reader.call('close-session');
+  const unrecorded: readonly number[] = [
+    COMMAND.echo,
+    COMMAND['session-message'],
+    COMMAND['get-device-info'],
+    COMMAND['get-log-entries'],
+  ];
+  const all = Uint8Array.from([...commands].flatMap((code) => (unrecorded.includes(code) ? [] : [code, 1])));
+  await operate([COMMAND_AUDIT, all], [FORCE_AUDIT, Uint8Array.of(1)]);
+
+  const target = '{ adapter: pkcs11, driver: simulated, state: state/target }';
+  fixture.write('devices.yaml', `devices:\n  token: { adapter: yubihsm, ${settings} }\n  target: ${target}\n`);
+  fixture.write(
+    'migration.yaml',
+    'keyferry: 1\nmigration: job\nfrom: token\nto: target\ninputs: { wrapping_bits: 2048 }\n',
+  );
+  const stopped = await fixture.keyferry('migrate', '--yes');
+  const [, value = ''] = /command-audit --opt-value ([\da-f]+)/.exec(stopped.stdout + stopped.stderr) ?? [];
+  expect(value).not.toBe('');
+  await operate([COMMAND_AUDIT, Buffer.from(value, 'hex')]);
+  let result = await fixture.keyferry('migrate', '--yes');
+  for (let attempt = 1; attempt < 5 && (result.stdout + result.stderr).includes('log-full'); attempt += 1) {
+    await operate();
+    result = await fixture.keyferry('migrate', '--yes');
+  }
+  const keys: readonly { class: string }[] = JSON.parse((await fixture.keyferry('keys', 'target')).stdout).keys;
+  expect(keys.filter((key) => key.class === 'private')).toHaveLength(6);
 });

@@ -120,6 +120,16 @@ const unclear = (words: string, scope?: ErrorScope): Meaning => ({
   scope,
 });
 
+/**
+ * The value switches off the entries for sessions (03, 04, 40) and for reading objects and options (41, 43, 48, 4e, 50,
+ * 54). Source: YubiHSM 2 user guide, "Set Command Audit Option".
+ */
+const LOG_FILLS_AGAIN =
+  'If the log is full again before a key has moved, its 62 entries are too few for the commands that the option command-audit records. ' +
+  'Ask your auditor to stop recording sessions and reads during the migration:\n' +
+  '  yubihsm-shell -a put-option --opt-name command-audit --opt-value 0300040040004100430048004e0050005400\n' +
+  'If that is not enough, force-audit must be off meanwhile. Only a reset changes an option that was set to 02.';
+
 const MEANINGS: ReadonlyMap<number, Meaning> = new Map<number, Meaning>([
   [
     DEVICE_ERROR['invalid-command'],
@@ -146,7 +156,9 @@ const MEANINGS: ReadonlyMap<number, Meaning> = new Map<number, Meaning>([
     DEVICE_ERROR['log-full'],
     refused('its audit log is full and force-audit is on', {
       scope: 'run',
-      hint: 'Save the log with the action read-log, and free it with acknowledge-log. If the full log stops these too, use "audit get" and "audit set" in yubihsm-shell. Then try again',
+      hint:
+        'Save the log with the action read-log, and free it with acknowledge-log. If the full log stops these too, use "audit get" and "audit set" in yubihsm-shell. Then try again. ' +
+        LOG_FILLS_AGAIN,
     }),
   ],
   [
