@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, QueryResult } from 'pg';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { SCHEMA_VERSION } from '../sqlite/schema.ts';
-import { connect, lacksTls, sslModeOf } from './connect.ts';
+import { addTlsFiles, connect, isRefusedLogin, lacksTls, sslModeOf } from './connect.ts';
 import { certificateAdvice, isWeakerInPsql, NO_TLS_ADVICE, withDifference } from './tls-advice.ts';
 
 /**
@@ -71,6 +71,8 @@ const IDLE_MS = 5_000;
 const PASSING = /^(08|40|53|57|58|25P03|25006)/;
 
 export const INSUFFICIENT_PRIVILEGE = '42501';
+const LOGIN_ADVICE =
+  'Check the user of the address, its password in ~/.pgpass or PGPASSWORD, and its line in pg_hba.conf. A run goes on with: keyferry resume';
 const SCHEMA_ADVICE =
   'Ask the owner of the database to run: CREATE SCHEMA keyferry AUTHORIZATION "USER", with the user of the address.';
 
@@ -94,6 +96,8 @@ export class Database {
   #begin = 'BEGIN';
   #outageMs = OUTAGE_MS;
   #isGone = false;
+  /** A refused login is not repeated, because a directory behind the server may lock the user. */
+  #refusedLogin: KeyferryError | undefined;
   /** Called once for each time that the database is gone while somebody waits for it. */
   onOutage: (text: string) => void = () => undefined;
   /** One transaction at a time, because all of them use the same connection. */
@@ -123,6 +127,7 @@ export class Database {
     this.#sslMode = sslModeOf(url);
     // The client checks certificates with these values too, but it prints a warning about its next version.
     if (isWeakerInPsql(url.searchParams.get('sslmode') ?? '')) url.searchParams.set('sslmode', 'verify-full');
+    addTlsFiles(url);
     this.#url = url;
   }
 
@@ -176,6 +181,7 @@ export class Database {
 
   #inTurn<T>(work: (query: Query) => Promise<T>): Promise<T> {
     const turn = this.#last.then(async () => {
+      if (this.#refusedLogin !== undefined) throw this.#refusedLogin;
       this.#client ??= this.#connect().catch((error: unknown) => {
         this.#client = null;
         throw error;
@@ -193,11 +199,17 @@ export class Database {
         const text = cause instanceof Error ? cause.message || code : String(cause);
         // The client says this when the connection was lost between two queries.
         const reason = text.includes('not queryable') ? 'the connection was lost' : text;
-        throw new KeyferryError('journal-unreachable', `The database ${this.#place} cannot be used: ${reason}.`, {
-          cause,
-          scope: isRefused ? 'run' : 'transient',
-          hint: this.#adviceFor(cause, code),
-        });
+        const error = new KeyferryError(
+          'journal-unreachable',
+          `The database ${this.#place} cannot be used: ${reason}.`,
+          {
+            cause,
+            scope: isRefused || isRefusedLogin(cause) ? 'run' : 'transient',
+            hint: this.#adviceFor(cause, code),
+          },
+        );
+        if (isRefusedLogin(cause)) this.#refusedLogin = error;
+        throw error;
       }
     });
     this.#last = turn.catch(() => undefined);
@@ -206,6 +218,7 @@ export class Database {
 
   #adviceFor(cause: unknown, code: string): string | undefined {
     if (code === INSUFFICIENT_PRIVILEGE) return SCHEMA_ADVICE;
+    if (isRefusedLogin(cause)) return LOGIN_ADVICE;
     const advice = lacksTls(cause) ? NO_TLS_ADVICE : certificateAdvice(code, this.#url);
     return advice && withDifference(advice, this.#sslMode);
   }

@@ -7,6 +7,7 @@ import { rootCertificates } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Database } from '../../../src/journal/postgres/database.ts';
 import { passwordFor } from '../../../src/journal/postgres/password.ts';
+import { startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { GUARDED, PostgresServer } from '../../support/hosts/postgres.ts';
 import { errorOf } from '../../support/hosts/shared-fixture.ts';
@@ -169,4 +170,46 @@ test('a line for localhost counts for the default socket folder, and for no othe
   const place = { port: 5432, database: 'keys', user: 'anna' };
   expect(passwordFor({ ...place, host: '/var/run/postgresql' })).toBe('secret');
   expect(() => passwordFor({ ...place, host: '/srv/sockets' })).toThrow('asks for the password');
+});
+
+test('the variables for TLS and channel binding have the same effect as in psql', async () => {
+  const own = await PostgresServer.start();
+  onTestFinished(() => own.close());
+  const { name } = await own.createDatabase();
+  const expectBoth = async (user: string, parameters: string, variables: Record<string, string>, works: boolean) => {
+    const url = `postgres://${user}@127.0.0.1:${own.port}/${name}?${parameters}`;
+    const env = { PGPASSWORD: GUARDED.password, ...variables };
+    const result = await startCli(['runs', '--json', '--journal', url], { cwd: dir, env }).result;
+    expect([url, await own.acceptsPsql(url, env), result.code === 0]).toEqual([url, works, works]);
+    return result.stderr;
+  };
+  expect(await expectBoth('guarded', 'channel_binding=require', {}, false)).toContain('channel binding');
+  const PGSSLROOTCERT = await own.useTls();
+  await expectBoth('guarded', 'channel_binding=require', {}, true);
+  // The server trusts this user without a password.
+  expect(await expectBoth('keyferry', '', { PGCHANNELBINDING: 'require' }, false)).toContain('channel binding');
+  await expectBoth('guarded', 'sslmode=verify-full', { PGSSLROOTCERT }, true);
+  await expectBoth('guarded', '', { PGSSLMODE: 'verify-full', PGSSLROOTCERT }, true);
+  await expectBoth('guarded', 'sslmode=disable', { PGSSLROOTCERT }, true);
+});
+
+test.each([
+  ['08P01', 'SASL authentication failed'],
+  ['08P01', 'password authentication failed'],
+  ['28P01', 'password authentication failed for user "me"'],
+])('a login that is refused with %s "%s" is not repeated', async (code, message) => {
+  let logins = 0;
+  const pooler = createServer((socket) =>
+    socket.once('data', () => {
+      logins += 1;
+      const fields = Buffer.from(`SFATAL\0C${code}\0M${message}\0\0`);
+      socket.end(Buffer.concat([Buffer.from([0x45, 0, 0, 0, fields.length + 4]), fields]));
+    }),
+  );
+  await new Promise<void>((resolve) => pooler.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void pooler.close());
+  const database = new Database(`postgres://me@127.0.0.1:${(pooler.address() as AddressInfo).port}/db?sslmode=disable`);
+  for (const _attempt of [1, 2])
+    await expect(database.transactionWithRetry((query) => query('SELECT 1'))).rejects.toMatchObject({ scope: 'run' });
+  expect(logins).toBe(1);
 });

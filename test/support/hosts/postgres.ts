@@ -160,6 +160,16 @@ export class PostgresServer {
     return certificate;
   }
 
+  /** True if psql can connect with this address and these variables. */
+  acceptsPsql(url: string, env: Readonly<Record<string, string>>): Promise<boolean> {
+    const options = { env: { HOME: this.#dir, PATH: process.env.PATH, ...env } };
+    return new Promise((resolve) =>
+      execFile(program('psql'), ['--no-psqlrc', '--no-password', '-c', 'SELECT 1', url], options, (error) =>
+        resolve(error === null),
+      ),
+    );
+  }
+
   /** Resolves when the process has ended. */
   async stop(how: Shutdown = 'fast'): Promise<void> {
     if (this.#running === null) return;
