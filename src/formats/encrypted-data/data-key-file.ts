@@ -65,11 +65,8 @@ export function readDataKeyFile(
   if (isEnvelopedData(head) && (encoding ?? 'raw') === 'raw') return cmsFile(head, size, names);
   if (size === 0) return 'it is empty';
   const text = Buffer.from(head.subarray(0, MAX_KEY_BYTES)).toString('latin1');
-  const [start] = /^(-----BEGIN (CMS|PKCS7)|MIME-Version:)/.exec(text) ?? [];
-  if (start !== undefined) {
-    const form = start.startsWith('MIME') ? 'SMIME' : 'PEM';
-    return `it is a CMS message in text form; convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
-  }
+  const message = messageInText(head);
+  if (message !== null) return message;
   const several = (): string =>
     valuesIn(text).filter(({ length }) => length >= 16).length > 1 ? `; ${SEVERAL_KEYS}` : '';
   if (size > MAX_KEY_BYTES)
@@ -93,6 +90,22 @@ export function readDataKeyFile(
     bits: 0,
     withKey: (key) => ({ head: form === null ? key : Buffer.concat([mark, Buffer.from(form.write(key))]), rest: size }),
   };
+}
+
+/** Returns why a mail or a CMS message in PEM cannot be used as it is, or null for another file. */
+function messageInText(head: Uint8Array): string | null {
+  const text = Buffer.from(head)
+    .toString('latin1')
+    .replace(/^\xef\xbb\xbf/, '');
+  const convert = (form: string): string =>
+    `convert it with: openssl cms -cmsout -inform ${form} -outform DER -in FILE -out NEWFILE`;
+  if (/^-----BEGIN (CMS|PKCS7)/m.test(text)) return `it is a CMS message in text form; ${convert('PEM')}`;
+  // The fields of a mail have no fixed order (RFC 5322 §3.6), and a mailbox file puts a line "From …" before them.
+  if (!/^(From |[!-9;-~]+:)/.test(text)) return null;
+  if (/^Content-Type:\s*multipart\/(?!signed)/im.test(text))
+    return 'it is a mail with several parts; save its encrypted part, such as smime.p7m, as a file, and list that file';
+  const isMail = /^(MIME-Version:|Content-Type:\s*application\/(x-)?pkcs7-mime)/im.test(text);
+  return isMail ? `it is an S/MIME mail, which has a CMS message in text form; ${convert('SMIME')}` : null;
 }
 
 /** The ciphertext of a key service is the whole file, as applications pass it to the service. */

@@ -76,3 +76,22 @@ test('the IV in front of a data key is taken off, and the new one is written the
   expect(Buffer.from(head).toString()).toBe(Buffer.concat([newIv, other]).toString('base64'));
   expect(() => behind.withKey(other, 256, randomBytes(12))).toThrow(/begins with an IV of 16 bytes.*IVs of 12 bytes/);
 });
+
+test.each([
+  ['its addresses', ''],
+  ['the line of a mailbox', 'From a@example.org Mon Jan  4 10:00:00 2027\n'],
+  ['a long way', 'Received: from a.example.org\r\n\tby b.example.org\r\n'.repeat(400)],
+])('an S/MIME mail that begins with %s is refused with a command that converts it', (_name, start) => {
+  const dir = folderOfTest();
+  const openssl = (line: string, input?: Buffer | string) =>
+    execFileSync('sh', ['-c', `openssl ${line}`], { cwd: dir, input });
+  const encrypted = openssl(
+    'cms -encrypt -aes256 -pwri_password example -from a@example.org -to b@example.org',
+    'hello',
+  );
+  const mail = Buffer.concat([Buffer.from(start), encrypted]);
+  const [, command = 'false'] =
+    /S\/MIME mail.*convert it with: openssl (.*)$/.exec(String(readDataKeyFile(mail, mail.length, []))) ?? [];
+  openssl(command.replace('NEWFILE', 'mail.der').replace(' -in FILE', ''), mail);
+  expect(openssl('cms -decrypt -pwri_password example -inform DER -in mail.der').toString().trim()).toBe('hello');
+});
