@@ -3,6 +3,7 @@
  * file is CSV as people and spreadsheets save it. Rows above the heading and other columns are ignored.
  */
 
+import { basename } from 'node:path';
 import { hexDigits } from '../encoding/hex.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { Problems, summarise } from '../errors/problems.ts';
@@ -10,9 +11,10 @@ import { formsOfAllVersions, formsOfKey, formsOfName, formsOfOldest, type Versio
 import { underFormerNames } from '../keys/renames.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { addTo } from '../lists-by-key.ts';
+import { GUESS_NOTE, GuessedNames } from '../storage/guessed-letters.ts';
 import { readNamedFile } from '../storage/read-file.ts';
-import { columnOf, csvTable, type TableRow } from '../storage/table.ts';
-import { decodeText, stripByteOrderMark } from '../storage/text.ts';
+import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../storage/table.ts';
+import { decodeList } from '../storage/text.ts';
 import type { Decision } from './entry.ts';
 import { hasType, type Typed, typeIn } from './leave-types.ts';
 
@@ -65,8 +67,17 @@ export class LeaveList {
   /** Maps the first form of a name to its rows. */
   readonly #rows = new Map<string, Row[]>();
   readonly #unused = new Set<Row>();
+  readonly #guessedNames: GuessedNames | undefined;
+  /** Sentences about the file that people may not expect from a look at it. */
+  readonly notes: readonly string[];
 
-  constructor(rows: readonly Row[]) {
+  /** `isGuessed`: see `ListText`. */
+  constructor(rows: readonly Row[], notes: readonly string[] = [], isGuessed = false) {
+    this.notes = notes;
+    if (isGuessed)
+      this.#guessedNames = new GuessedNames(
+        rows.map(({ label, place, id }) => ({ name: label, place, isCertain: id !== '' })),
+      );
     for (const row of rows) {
       addTo(this.#rows, row.label === '' ? `id ${row.id}` : (formsOfName(row.label)[0] ?? ''), row);
       this.#unused.add(row);
@@ -84,8 +95,13 @@ export class LeaveList {
     return row && { by: row.by, reason: row.reason };
   }
 
-  /** An object must match the label, the id and the type, as far as a row has them. */
+  /**
+   * An object must match the label, the id and the type, as far as a row has them. Throws `manifest-invalid` if a row
+   * with guessed letters could mean this object instead of another one.
+   */
   rowsFor(object: NamedObject): readonly NamingRow[] {
+    const doubt = this.#guessedNames?.doubtAbout(Buffer.from(object.label, 'hex').toString());
+    if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
     const rows = this.#rowsNaming(object);
     return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
   }
@@ -105,16 +121,35 @@ export class LeaveList {
 export function readLeaveList(file: string): LeaveList {
   const problems = new Problems();
   const bytes = readNamedFile(file, 'The list of --leave', MAX_BYTES);
-  const text = stripByteOrderMark(decodeText(bytes, file, problems, MAX_BYTES) ?? '');
-  const rows = problems.count === 0 ? rowsIn(text, file, problems) : [];
-  if (problems.count === 0) return new LeaveList(rows);
+  const { text = '', isGuessed = false } = decodeList(bytes, file, problems, MAX_BYTES) ?? {};
+  const notes = isGuessed ? [GUESS_NOTE] : [];
+  const rows = problems.count === 0 ? rowsIn(text, file, problems, notes) : [];
+  if (problems.count === 0)
+    return new LeaveList(
+      rows,
+      notes.map((note) => `${basename(file)}: ${note}.`),
+      isGuessed,
+    );
   const diagnostics = problems.list();
   const hint = 'Correct the list, then check again. Nothing was recorded.';
   throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
 }
 
-function rowsIn(text: string, file: string, problems: Problems): readonly Row[] {
-  const table = csvTable(text, { file, problems }, columnsIn);
+const ALL_TITLES: readonly string[] = Object.values(TITLES).flat();
+
+function rowsIn(text: string, file: string, problems: Problems, notes: string[]): readonly Row[] {
+  const table = csvTable(
+    text,
+    { file, problems },
+    (titles) => columnsIn(titles) ?? columnsIn(titles.map((title) => spacedTitle(title, ALL_TITLES))),
+  );
+  // Without its id or its type, a row decides about more objects. Other columns are there, or the list is refused.
+  const missing = (['label', 'id', 'type'] as const).filter((name) => table?.columns[name] === -1);
+  for (const [at, { text: title }] of table?.heading.entries() ?? []) {
+    const isUsed = Object.values(table?.columns ?? {}).includes(at);
+    const meant = isUsed ? undefined : missing.find((name) => resembledTitle(title, [name, `key ${name}`]));
+    if (meant !== undefined) notes.push(`keyferry ignores the column ${title}, which resembles ${meant}`);
+  }
   if (table !== null) return [...table.rows].map((cells) => rowOf(cells, table.columns, { file, problems }));
   const hint = 'begin the table with a line such as: label,by,reason';
   problems.add({ file, line: 1, column: 1 }, 'no heading has the columns label or id, by and reason', hint);

@@ -54,6 +54,8 @@ export type KeyList =
       readonly sheet?: string | undefined;
       readonly rows: readonly KeyRow[];
       readonly wave?: string | undefined;
+      /** Set if the file is not Unicode, so that its letters outside ASCII are a guess. */
+      readonly isGuessed?: true;
       /** Warnings about the file, for example about hidden rows. */
       readonly notes?: readonly string[];
     }
@@ -72,12 +74,12 @@ export const statementOf = (listing: Listing = {}): string | undefined =>
   statementUnder(listing, 'elsewhere', (title) => title.toLowerCase() === 'elsewhere');
 
 /** A column `trust` is the user's own. */
-export const isTrustColumn = (title: string): boolean => /^trust[\s_-]statement$/i.test(title);
+export const isTrustColumn = (title: string): boolean => /^trust[\s_-]?statement$/i.test(title);
 
 export const trustStatementOf = (listing: Listing): string | undefined =>
   statementUnder(listing, 'trust', isTrustColumn);
 
-export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]successor$/i.test(title);
+export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]?successor$/i.test(title);
 
 /** Returns the label or id of the key on the new device that an application has generated in the place of this one. */
 export const namedSuccessorIn = ({ columns = {} }: Listing = {}): string | undefined =>

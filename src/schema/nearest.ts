@@ -4,13 +4,13 @@
  */
 
 /**
- * Returns undefined if no name is similar enough. One change per three letters is allowed, and at most three changes.
+ * Returns undefined if no name is similar enough. One change per three letters is allowed, and at most `maxChanges`.
  */
-export function nearest(name: string, known: Iterable<string>): string | undefined {
+export function nearest(name: string, known: Iterable<string>, maxChanges = 3): string | undefined {
   let best: string | undefined;
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const candidate of known) {
-    const limit = Math.min(3, Math.ceil(Math.max(name.length, candidate.length) / 3));
+    const limit = Math.min(maxChanges, Math.ceil(Math.max(name.length, candidate.length) / 3));
     const distance = editDistance(name.toLowerCase(), candidate.toLowerCase(), limit);
     if (distance <= limit && distance < bestDistance) {
       best = candidate;

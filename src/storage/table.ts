@@ -3,6 +3,7 @@
  * empty rows may stand above the heading.
  */
 import type { Problems } from '../errors/problems.ts';
+import { nearest } from '../schema/nearest.ts';
 import { type Cell, csvRecords, SEPARATOR_LINE } from './csv.ts';
 
 /** The heading is looked for in this many rows. */
@@ -32,6 +33,23 @@ export type HeadingTest<Columns> = (titles: readonly string[]) => Columns | null
 /** Returns the index of the first of these titles that the heading has, or -1. */
 export const columnOf = (titles: readonly string[], names: readonly string[]): number =>
   names.map((name) => titles.indexOf(name)).find((at) => at >= 0) ?? -1;
+
+/** Puts the space back into a title such as `KeyLabel`, if that gives one of the `known` titles. */
+export const spacedTitle = (title: string, known: readonly string[]): string =>
+  known.find((each) => each.replaceAll(' ', '') === title) ?? title;
+
+/** Returns the known title that the title of an unused column differs from only by a typing error or by its marks. */
+export function resembledTitle(title: string, known: readonly string[]): string | undefined {
+  const letters = (text: string): string =>
+    text
+      .slice(0, TITLE_CHARACTERS)
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N}]/gu, '');
+  const own = letters(title);
+  const maxChanges = own.length < 4 ? 0 : own.length < 8 ? 1 : 2;
+  const near = nearest(own, known.map(letters), maxChanges);
+  return known.find((each) => letters(each) === near);
+}
 
 /** Returns null if none of the first rows is a heading. */
 export function tableIn<Columns>(rows: IterableIterator<TableRow>, test: HeadingTest<Columns>): Table<Columns> | null {

@@ -2,6 +2,7 @@
  * Reads text files. They are UTF-8, or UTF-16 with a byte order mark, as some Windows programs save them. Lines end
  * with a line feed, a carriage return or both.
  */
+import { isUtf8 } from 'node:buffer';
 import type { Problems, SourcePlace } from '../errors/problems.ts';
 import { declaredEncoding, readNamedFile } from './read-file.ts';
 
@@ -30,9 +31,9 @@ export function decodeText(
   try {
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    const isUtf8 = encoding === 'utf-8';
-    const place = isUtf8 ? placeOfBadByte(bytes, file) : start;
-    problems.add(place, `the file is not ${isUtf8 ? 'UTF-8' : 'complete UTF-16'}`, 'save it as UTF-8');
+    const isPlain = encoding === 'utf-8';
+    const place = isPlain ? placeOfBadByte(bytes, file) : start;
+    problems.add(place, `the file is not ${isPlain ? 'UTF-8' : 'complete UTF-16'}`, 'save it as UTF-8');
     return undefined;
   }
   const zero = text.indexOf('\0');
@@ -50,6 +51,36 @@ export function decodeText(
   }
   // For the YAML parser, a carriage return alone does not end a comment. So the comment would hide the lines after it.
   return text.replaceAll(/\r(?!\n)/g, '\n');
+}
+
+export interface ListText {
+  /** Without a byte order mark. */
+  readonly text: string;
+  /** True if the file is not Unicode. Its letters outside ASCII are then those of Windows-1252, which is a guess. */
+  readonly isGuessed: boolean;
+}
+
+/** The characters 0x80 to 0x9f. The decoder of some versions of Node.js returns control characters for them. */
+const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
+
+/** Like `decodeText`, for lists. Excel saves CSV in the code page of the computer, and the file does not name it. */
+export function decodeList(
+  bytes: Uint8Array,
+  file: string,
+  problems: Problems,
+  maxBytes: number,
+): ListText | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const hasMark = declaredEncoding(bytes) !== 'utf-8' || buffer.toString('hex', 0, 3) === 'efbbbf';
+  const isGuessed = !hasMark && bytes.length <= maxBytes && !isUtf8(bytes);
+  const guess = (): Buffer =>
+    Buffer.from(
+      buffer.toString('latin1').replaceAll(/[\x80-\x9f]/g, (byte) => WINDOWS_1252.charAt(byte.charCodeAt(0) - 0x80)),
+    );
+  const text = isGuessed
+    ? decodeText(guess(), file, problems, Number.POSITIVE_INFINITY)
+    : decodeText(bytes, file, problems, maxBytes);
+  return text === undefined ? undefined : { text: stripByteOrderMark(text), isGuessed };
 }
 
 /** Removes a byte order mark, because it would shift the columns of the first line. */

@@ -3,20 +3,23 @@
  * a migration can show them before the successors exist.
  */
 import { existsSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
 import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
 import { groupBy } from '../../lists-by-key.ts';
+import { GUESS_NOTE } from '../../storage/guessed-letters.ts';
 import { Alphabets, fitsBothAlphabets, peekDataKey } from './alphabets.ts';
 import { extendedAttributes } from './extended-attributes.ts';
 import { beginningOf } from './listed/file-form.ts';
 import { recordPath } from './listed/reencrypted-file.ts';
+import { readManifest } from './manifest.ts';
 
 export async function conversionNotes(manifest: string, files: readonly SourceFile[]): Promise<readonly string[]> {
   const open = files.filter(({ path, problem }) => problem === undefined && !existsSync(recordPath(path)));
-  const notes: string[] = [];
+  const notes = orNull(() => readManifest(manifest))?.isGuessed ? [`${basename(manifest)}: ${GUESS_NOTE}`] : [];
   const add = (concerned: readonly SourceFile[], text: string): void => {
     const names = concerned.map(({ name }) => name);
     if (names.length > 0) notes.push(`${quantity(names.length, 'file')} (${firstNames(names, 3)}): ${text}`);

@@ -13,8 +13,9 @@ import { ENCODINGS, encodingIn } from '../../formats/encrypted-data/data-key-fil
 import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../storage/csv.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import { csvTable } from '../../storage/table.ts';
-import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
+import { decodeList } from '../../storage/text.ts';
 import { columnName, isComment, looksLikeRow, meantColumn } from './manifest-heading.ts';
+import { doubtAboutLetters } from './manifest-letters.ts';
 
 /** Enough for a million files. */
 export const MAX_MANIFEST_BYTES = 256 * 1024 * 1024;
@@ -37,6 +38,8 @@ export interface Manifest {
   /** The comment lines before the first row. */
   readonly comments?: readonly string[];
   readonly rows: readonly ManifestRow[];
+  /** Set if the file is not Unicode, so that its letters outside ASCII are a guess. */
+  readonly isGuessed?: true;
 }
 
 /** Returns the text of the manifest. `changes` maps row indexes to new cells. Other rows keep their exact text. */
@@ -86,7 +89,7 @@ export function manifestFrom(bytes: Buffer, path: string): Manifest {
   if (known?.bytes.equals(bytes)) return known.manifest;
   const manifest = parseManifest(bytes, path);
   // A comment or a title becomes a row as soon as a file has its name.
-  const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n');
+  const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n') || manifest.isGuessed;
   if (!dependsOnFiles && bytes.length <= MAX_KEPT_BYTES)
     parsed = [{ path, bytes, manifest }, ...parsed.filter((each) => each !== known)].slice(0, MAX_KEPT);
   return manifest;
@@ -94,14 +97,19 @@ export function manifestFrom(bytes: Buffer, path: string): Manifest {
 
 function parseManifest(bytes: Buffer, path: string): Manifest {
   const problems = new Problems();
-  const text = stripByteOrderMark(decodeText(bytes, path, problems, MAX_MANIFEST_BYTES) ?? '');
+  const { text = '', isGuessed = false } = decodeList(bytes, path, problems, MAX_MANIFEST_BYTES) ?? {};
   if (/^\s*\[\s*([{[\]"]|$)/.test(text)) {
     const hint = "write each object on a line of its own, for example with: jq -c '.[]' FILE";
     problems.add({ file: path, line: 1, column: 1 }, 'this is a JSON array, not JSON lines', hint);
   }
   if (problems.count === 0) {
     const manifest = /^\s*\{/.test(text) ? readJsonLines(text, basename(path)) : readCsv(text, path, problems);
-    if (problems.count === 0) return manifest;
+    if (problems.count === 0 && !isGuessed) return manifest;
+    if (problems.count === 0) {
+      const doubt = doubtAboutLetters(manifest.rows, path);
+      if (doubt === null) return { ...manifest, isGuessed: true };
+      throw new KeyferryError('manifest-invalid', `The manifest ${path} cannot be used: ${doubt}.`);
+    }
   }
   const diagnostics = problems.list();
   throw new KeyferryError('manifest-invalid', summarise(`The manifest ${path}`, diagnostics), { diagnostics });

@@ -27,17 +27,20 @@ import {
   usageMistake,
 } from '../../plan-model/key-list.ts';
 import { suggestion } from '../../schema/nearest.ts';
+import { GUESS_NOTE, hasGuessedLetter, SAVE_AS_UTF8 } from '../../storage/guessed-letters.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
 import {
   cellAddress,
   columnOf,
   csvTable,
   isWorkbook,
+  resembledTitle,
+  spacedTitle,
   type Table,
   type TableCell,
   type TableRow,
 } from '../../storage/table.ts';
-import { decodeText, stripByteOrderMark } from '../../storage/text.ts';
+import { decodeList } from '../../storage/text.ts';
 import { plainTitle, readClass } from './vendor-spellings.ts';
 
 /** Enough for 100,000 keys with many columns. */
@@ -59,7 +62,23 @@ type Columns = Readonly<Record<keyof typeof TITLES, number>>;
 
 /** Beside a column with one of keyferry's titles, a title such as `object id` belongs to a column of the user. */
 const columnsIn = (titles: readonly string[]): Columns | null =>
-  columnsNamed(titles) ?? columnsNamed(titles.map(plainTitle));
+  columnsNamed(titles) ??
+  columnsNamed(titles.map(plainTitle)) ??
+  columnsNamed(titles.map((title) => plainTitle(spacedTitle(title, ALL_TITLES))));
+
+const ALL_TITLES: readonly string[] = Object.values(TITLES).flat();
+/** The columns that a row keeps under their titles. */
+const FURTHER_TITLES = ['elsewhere', 'trust-statement', 'adopt-successor', 'hmac-hash', USAGE_COLUMN, PREPARED_COLUMN];
+
+/** Returns the column that an unused one was perhaps meant to be. */
+function meantColumn(title: string): string | undefined {
+  const [, part] = /^(?:new|target|destination)[\s_-]*(?:key[\s_-]*)?(label|name|id)s?$/i.exec(title) ?? [];
+  if (part !== undefined) return part.toLowerCase() === 'id' ? 'new-id' : 'new-label';
+  if (/^rename[\s_-]*(to)?$/i.test(title)) return 'new-label';
+  const near = resembledTitle(title, [...ALL_TITLES, ...FURTHER_TITLES]);
+  const [first = near] = Object.values<readonly string[]>(TITLES).find((titles) => titles.includes(near ?? '')) ?? [];
+  return first?.replace(' ', '-');
+}
 
 function columnsNamed(titles: readonly string[]): Columns | null {
   const columns = Object.fromEntries(
@@ -80,6 +99,8 @@ interface Reading {
   readonly problems: Problems;
   /** Parts of sentences, each about something that people may not expect from a look at the list. */
   readonly notes: string[];
+  /** See `ListText`. */
+  isGuessed: boolean;
 }
 
 /** Rejects with `file-unreadable`, or `manifest-invalid` with every mistake. */
@@ -88,7 +109,7 @@ export async function readKeyList(
   { sheet, wave }: ListChoice,
 ): Promise<Extract<KeyList, { file: string }>> {
   const problems = new Problems();
-  const reading: Reading = { file, problems, notes: [] };
+  const reading: Reading = { file, problems, notes: [], isGuessed: false };
   const start = { file, line: 1, column: 1 };
   const table = await tableOf(readNamedFile(file, 'The list of keys', MAX_BYTES), sheet, reading);
   const rows = table === null ? [] : rowsOf(table, reading);
@@ -101,7 +122,8 @@ export async function readKeyList(
   if (lines.length > 0)
     reading.notes.push(`the wave ${wave} leaves out the rows without a wave: ${namesAndMore(lines, MAX_NAMED_ROWS)}`);
   const notes = reading.notes.map((note) => `${basename(file)}: ${note}`);
-  if (problems.count === 0) return { file: basename(file), sheet, rows, wave, notes };
+  if (problems.count === 0)
+    return { file: basename(file), sheet, rows, wave, notes, ...(reading.isGuessed && { isGuessed: true }) };
   const diagnostics = problems.list();
   const hint = 'Correct the list. Nothing was changed.';
   throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
@@ -124,8 +146,9 @@ export function wavesOf(rows: readonly KeyRow[]): readonly string[] {
 async function tableOf(
   bytes: Uint8Array,
   sheet: string | undefined,
-  { file, problems, notes }: Reading,
+  reading: Reading,
 ): Promise<Table<Columns | null> | null> {
+  const { file, problems, notes } = reading;
   const start = { file, line: 1, column: 1 };
   const refuse = (message: string, hint: string): null => {
     problems.add(start, message, hint);
@@ -153,9 +176,11 @@ async function tableOf(
     return found.table ?? refuse(NO_HEADING, ADD_HEADING);
   }
   if (sheet !== undefined) return refuse(`the file is no workbook, so it has no sheet ${sheet}`, 'leave out the sheet');
-  const decoded = decodeText(bytes, file, problems, MAX_BYTES);
+  const decoded = decodeList(bytes, file, problems, MAX_BYTES);
   if (decoded === undefined) return null;
-  const text = stripByteOrderMark(decoded);
+  const { text } = decoded;
+  reading.isGuessed = decoded.isGuessed;
+  if (decoded.isGuessed) notes.push(GUESS_NOTE);
   const lines = text.split('\n').map((line, index) => [{ text: line.trim(), line: index + 1, column: 1 }]);
   const rows = lines.filter(([cell]) => cell?.text !== '');
   const isTable = (row: TableRow): boolean => row.some((cell) => /[,;\t]/.test(cell.text) && !isPkcs11Uri(cell.text));
@@ -174,7 +199,7 @@ const ADD_HEADING = 'begin the table with a row such as: label,new-label,wave';
 
 function rowsOf(
   { heading, columns, rows, titleRows }: Table<Columns | null>,
-  { file, problems, notes }: Reading,
+  { file, problems, notes, isGuessed }: Reading,
 ): KeyRow[] {
   const refuse = ({ line, column }: TableCell, message: string, hint?: string): undefined =>
     void problems.add({ file, line, column }, message, hint);
@@ -216,6 +241,12 @@ function rowsOf(
   const unread: string[] = [];
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
+  for (const [at, { text }] of heading.entries()) {
+    const hasOwnNote = preparedAt < 0 && resemblesPreparedColumn(text);
+    const isWave = text.toLowerCase() === 'wave';
+    const meant = isDecisive(at) || hasOwnNote || isWave ? undefined : meantColumn(text);
+    if (meant !== undefined) notes.push(`keyferry ignores the column ${text}, which resembles ${meant}`);
+  }
 
   const AS_TEXT = 'format the column as text, and type the value again';
   const idIn = (cell: TableCell | undefined): string | undefined => {
@@ -263,6 +294,10 @@ function rowsOf(
     if (newLabel !== undefined && labelText(labelHex(newLabel)) === undefined)
       refuse(cell('newLabel') ?? first, 'the new label has a line break or another control character');
     const successor = cells[successorAt];
+    // No existing key can show whether the letters of these names are right.
+    for (const name of isGuessed ? [cell('newLabel'), successor] : [])
+      if (name !== undefined && hasGuessedLetter(name.text))
+        refuse(name, `the file is not UTF-8, so keyferry can only guess the letters of ${name.text}`, SAVE_AS_UTF8);
     if (successor?.storedAs !== undefined)
       refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
     const hash = cells[hashAt];

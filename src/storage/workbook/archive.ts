@@ -26,6 +26,8 @@ const LIMITS = {
 } as const;
 type Measure = keyof typeof LIMITS;
 
+const QUICKLY_PARSED_BYTES = 4 * 2 ** 20;
+
 export function requireWithin(measure: Measure, amount: number): void {
   if (amount <= LIMITS[measure]) return;
   throw new WorkbookError(
@@ -84,6 +86,32 @@ export class Archive {
     const spent = (this.#spent.get(measure) ?? 0) + amount;
     this.#spent.set(measure, spent);
     requireWithin(measure, spent);
+  }
+
+  /**
+   * Throws if these parts are certainly past a limit. Parsing them would take a minute, and `count` only searches their
+   * text. It gets pieces that end before a tag.
+   */
+  async requireRoom(measure: Measure, parts: readonly string[], count: (text: string) => number): Promise<void> {
+    const entries = parts.flatMap((part) => this.#entries.get(part.toLowerCase()) ?? []);
+    const bytes = entries.reduce((sum, entry) => sum + entry.uncompressedSize, 0);
+    requireWithin('unpacked bytes', (this.#spent.get('unpacked bytes') ?? 0) + bytes);
+    if (bytes < QUICKLY_PARSED_BYTES) return;
+    let amount = 0;
+    for (const entry of entries) {
+      let rest = '';
+      try {
+        for await (const chunk of (await this.#zip.openReadStreamPromise(entry)) as AsyncIterable<Buffer>) {
+          const text = chunk.toString('latin1');
+          const end = Math.max(0, text.lastIndexOf('<'));
+          amount += count(rest + text.slice(0, end));
+          rest = text.slice(end);
+          requireWithin(measure, amount);
+        }
+      } catch (error) {
+        throw error instanceof WorkbookError ? error : new WorkbookError(`its part ${entry.fileName} is damaged`);
+      }
+    }
   }
 
   /** Returns the relationships of a part by their ids. The empty name stands for the archive itself. */

@@ -17,9 +17,32 @@ type Grid = Map<number, (TableCell | undefined)[]>;
 function placeOf(address: string): CellPosition {
   const [, letters, digits] = /^\$?([A-Z]{1,3})\$?([1-9]\d{0,6})$/.exec(address.toUpperCase()) ?? [];
   if (letters === undefined) throw new WorkbookError('a cell has no valid address');
-  return {
-    line: Number(digits),
-    column: [...letters].reduce((sum, letter) => sum * 26 + letter.charCodeAt(0) - 64, 0),
+  return { line: Number(digits), column: columnNumber(letters) };
+}
+
+function columnNumber(letters: string): number {
+  let number = 0;
+  for (let at = 0; at < letters.length; at += 1) number = number * 26 + letters.charCodeAt(at) - 64;
+  return number;
+}
+
+/** The start of a row, of a cell with the letters of its address, or of a value that is not empty. */
+const CELL_TAGS = /<(?:\w+:)?(?:(row)[\s>]|(c)(?=[\s>/])(?:[^<>]*?\sr="([A-Z]{1,3})\d)?|[vt](?:\s[^<>]*)?>\s*[^<\s])/g;
+
+/** Returns a function for `Archive.requireRoom`. Like `sheetRows`, it counts each row up to its last filled cell. */
+export function cellCounter(): (text: string) => number {
+  let [column, width] = [0, 0];
+  return (text) => {
+    let cells = 0;
+    for (let tag = CELL_TAGS.exec(text); tag !== null; tag = CELL_TAGS.exec(text)) {
+      if (tag[1] !== undefined) [column, width] = [0, 0];
+      else if (tag[2] !== undefined) column = tag[3] === undefined ? column + 1 : columnNumber(tag[3]);
+      else if (column > width) {
+        cells += column - width;
+        width = column;
+      }
+    }
+    return cells;
   };
 }
 

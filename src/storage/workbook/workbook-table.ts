@@ -31,9 +31,10 @@ export async function workbookTable<Columns>(
   test: HeadingTest<Columns>,
 ): Promise<WorkbookTable<Columns>> {
   try {
-    const all = await worksheetsOf(bytes);
     // The names of sheets ignore case.
-    const named = all.filter((sheet) => name === undefined || sheet.name.toLowerCase() === name.toLowerCase());
+    const isRead = (title: string): boolean => name === undefined || title.toLowerCase() === name.toLowerCase();
+    const all = await worksheetsOf(bytes, isRead);
+    const named = all.filter((sheet) => isRead(sheet.name));
     if (name !== undefined && named.length === 0) {
       const names = all.map((sheet) => sheet.name);
       const hint = suggestion(name, names) ?? `its sheets are: ${namesOf(all)}`;

@@ -1,6 +1,6 @@
 /** Opens a workbook (xlsx, ECMA-376): its worksheets, and the texts and number formats that their cells share. */
 import { Archive, isTrue, WorkbookError } from './archive.ts';
-import { type SheetRows, sheetRows } from './sheet-rows.ts';
+import { cellCounter, type SheetRows, sheetRows } from './sheet-rows.ts';
 import { builtInPattern } from './shown-value.ts';
 
 export interface Sheet {
@@ -11,8 +11,11 @@ export interface Sheet {
 
 const USUAL_PART = 'xl/workbook.xml';
 
-/** Leaves out the sheets without cells, such as charts. This function and `read` reject with a WorkbookError. */
-export async function worksheetsOf(bytes: Uint8Array): Promise<readonly Sheet[]> {
+/**
+ * Leaves out the sheets without cells, such as charts. `isRead` says which sheets the caller will read. This function
+ * and `read` reject with a WorkbookError.
+ */
+export async function worksheetsOf(bytes: Uint8Array, isRead: (name: string) => boolean): Promise<readonly Sheet[]> {
   const archive = await Archive.open(bytes);
   const roots = [...(await archive.relationshipsOf('')).values()];
   const main = roots.find(({ type }) => type === 'officeDocument')?.part ?? USUAL_PART;
@@ -24,12 +27,13 @@ export async function worksheetsOf(bytes: Uint8Array): Promise<readonly Sheet[]>
       (part) => part !== undefined && archive.has(part),
     );
   const context = {
-    strings: await stringsIn(archive, partOf('sharedStrings')),
+    strings: [] as readonly string[],
     patterns: await patternsIn(archive, partOf('styles')),
     is1904: false,
     isUncalculated: false,
   };
   const sheets: Sheet[] = [];
+  const readParts: string[] = [];
   await archive.read(main, {
     open(element, attributes, parent) {
       if (element === 'workbookPr') context.is1904 ||= isTrue(attributes.date1904);
@@ -41,20 +45,25 @@ export async function worksheetsOf(bytes: Uint8Array): Promise<readonly Sheet[]>
       const { type, part = '' } = related.get(id) ?? {};
       const isHidden = state !== 'visible';
       if (type === undefined && !isHidden) throw new WorkbookError(`its sheet ${name} is missing`);
-      if (type === 'worksheet') sheets.push({ name, isHidden, read: () => sheetRows(archive, part, context) });
+      if (type !== 'worksheet') return;
+      if (isRead(name)) readParts.push(part);
+      sheets.push({ name, isHidden, read: () => sheetRows(archive, part, context) });
     },
   });
   if (sheets.length === 0) throw new WorkbookError('it has no sheet with cells');
+  await archive.requireRoom('cells', readParts, cellCounter());
+  context.strings = await stringsIn(archive, partOf('sharedStrings'));
   return sheets;
 }
 
 async function stringsIn(archive: Archive, part: string | undefined): Promise<readonly string[]> {
   const strings: string[] = [];
-  if (part !== undefined)
-    await archive.read(part, {
-      open: (name) => name === 'si' && archive.spend('shared strings'),
-      text: (text) => strings.push(text),
-    });
+  if (part === undefined) return strings;
+  await archive.requireRoom('shared strings', [part], (text) => text.match(/<(\w+:)?si[\s>/]/g)?.length ?? 0);
+  await archive.read(part, {
+    open: (name) => name === 'si' && archive.spend('shared strings'),
+    text: (text) => strings.push(text),
+  });
   return strings;
 }
 
