@@ -99,16 +99,17 @@ async function takeStep(
 
   // The plan shares the reading of the check.
   const since = options.dryRun ? undefined : await markClaims(options.home);
-  const { parts, tasks, waitingFor, next } = await findStep(work, options);
+  const { parts, tasks, waitingFor, next, lastWarnings } = await findStep(work, options);
   if (next === null) return ending(parts, tasks);
+  const warned = (plan: StageDocument): StageDocument => (next.step === 3 ? withNotes(plan, lastWarnings) : plan);
   const stage = await stageOf(work, options, next);
   if (options.dryRun) {
-    const plan = stageDocument(stage, await planStage(work, stage));
+    const plan = warned(stageDocument(stage, await planStage(work, stage)));
     return ending({ ...parts, stages: [plan] }, tasks, afterPlan(plan, next.step, options));
   }
 
   const ask = async (plan: StageDocument): Promise<void> =>
-    await confirm?.(planToConfirm(work, { ...parts, runs, stages: [plan] }, waitingFor));
+    await confirm?.(planToConfirm(work, { ...parts, runs, stages: [warned(plan)] }, waitingFor));
   const consent = { allowPlaintext: false, skipBlocked: options.skipBlocked, confirm: ask };
   const { plan: planned, result } = await runStage(
     work,
@@ -116,7 +117,7 @@ async function takeStep(
     consent,
     since && { ...(await readStage(work, stage)), since },
   );
-  const plan = planned.document;
+  const plan = warned(planned.document);
   const open = [...tasks, ...tooEarlyTasks(next.step, planned.status.summary.skip, plan.skipped[0])];
   if (result === null) return ending({ ...parts, stages: [plan] }, open);
   runs.push(result);
@@ -125,6 +126,12 @@ async function takeStep(
   const advice = isWaiting ? testOfApplications(plan, result.run, work.from.name) : undefined;
   return ending({ stages: [{ ...plan, run: result.run }], advice }, open);
 }
+
+const withNotes = (plan: StageDocument, notes: readonly string[]): StageDocument => ({
+  ...plan,
+  notes: [...plan.notes, ...notes],
+  notable: { ...plan.notable, notes: [...plan.notable.notes, ...notes] },
+});
 
 /** keyferry runs no application, so the waiting time is their only test. */
 function testOfApplications({ workingKeys = 0 }: StageDocument, run: string, old: string): readonly string[] {
@@ -187,6 +194,7 @@ interface FoundStep {
   readonly waitingFor: readonly Wait[];
   /** Null if no key is ready for the step. */
   readonly next: NextStep | null;
+  readonly lastWarnings: readonly string[];
 }
 
 type CheckedKey = Extract<CheckedObject, { readonly key: KeyView }>;
@@ -194,7 +202,7 @@ type CheckedKey = Extract<CheckedObject, { readonly key: KeyView }>;
 /** The checked objects and the ledger are local to this function, so that their memory is free for the plan. */
 async function findStep(work: OpenMigration, options: RetireOptions): Promise<FoundStep> {
   const names = { old: work.migration.from, others: [work.migration.to] };
-  const { objects, report } = await checkOldDevice(work.caller, names, work.options);
+  const { objects, report, lastWarnings } = await checkOldDevice(work.caller, names, work.options);
   const { serial } = report.head.device;
   const ledger = await ledgerIn(options.home, work.options);
   const migration = await followedBy(work, ledger);
@@ -236,7 +244,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
   const onlyStates = step === 2 && !keys.switchesOffAny(due);
   const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
-  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next };
+  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings };
 }
 
 const STEPS: readonly RetirementStep[] = [1, 2, 3];

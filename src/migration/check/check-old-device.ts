@@ -1,6 +1,7 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import { isLuna, outsideKeysWarning } from '../../device/luna.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../device/serial-numbers.ts';
 import { keys } from '../../encoding/quantities.ts';
@@ -48,6 +49,8 @@ export interface CheckResult {
   readonly objects: readonly CheckedObject[];
   /** The rows of the list `leave` that name no object of the device. */
   readonly unusedRows: readonly string[];
+  /** Sentences that people must read before they destroy the last keys. */
+  readonly lastWarnings: readonly string[];
   /** Only with `explain`. */
   readonly explained: readonly ExplainedObject[] | undefined;
 }
@@ -134,6 +137,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
         ...report,
         notes: [
           ...report.notes,
+          ...(leave?.notes ?? []),
           ...workingAgainNotes(checked, ledger),
           ...wayBackNotes(checked, ledger),
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
@@ -144,6 +148,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       },
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
+      lastWarnings: isLuna(old.description) ? [outsideKeysWarning(names.old)] : [],
       explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
     };
   } finally {
