@@ -152,6 +152,8 @@ export interface DeviceDescription {
   readonly keepsVersions?: true;
   /** Set if the login sees only a part of the product: that part, as the end of "This check speaks only for". */
   readonly scope?: string;
+  /** Sentences that people must read before they give the device up, about losses that no check can see. */
+  readonly lastWarnings?: readonly string[];
   /** Only for a device on another host: the destination of ssh, and the versions there. */
   readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
 }

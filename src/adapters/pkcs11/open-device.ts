@@ -6,7 +6,6 @@
 
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
-import { isLuna } from '../../device/luna.ts';
 import { isConstantSerial, taggedSerial } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
@@ -20,6 +19,7 @@ import type { LoginGuard } from './login/login.ts';
 import { type Access, accessAfterRefusal, accessWithoutLogin, demandsLogin } from './login/login-need.ts';
 import { selectToken, type TokenSelector } from './login/select-token.ts';
 import { SessionPool } from './login/session-pool.ts';
+import { isLuna, outsideKeysWarning } from './luna.ts';
 import { KEY_GENERATION } from './module/attribute-codec.ts';
 import { withCertificateRates } from './module/certificate-rates.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';
@@ -313,6 +313,9 @@ function describe(options: OpenPkcs11Options, token: Token, trust: Trust | null)
     firmware: info.firmware,
     capabilities: capabilitiesOf(options, token),
     ...(token.profile.scope === undefined ? {} : { scope: token.profile.scope }),
+    ...(isLuna({ adapter: token.profile.adapter, model: token.info.model }) && {
+      lastWarnings: [outsideKeysWarning(token.name)],
+    }),
   };
 }
 

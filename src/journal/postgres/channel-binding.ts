@@ -5,8 +5,8 @@
 import type { Client } from 'pg';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 
-export function requiresChannelBinding(url: URL): boolean {
-  const mode = url.searchParams.get('channel_binding') ?? (process.env.PGCHANNELBINDING || 'prefer');
+export function requiresChannelBinding(url: URL, fromEnvironment: string | undefined): boolean {
+  const mode = url.searchParams.get('channel_binding') ?? (fromEnvironment || 'prefer');
   if (['disable', 'prefer', 'require'].includes(mode)) return mode === 'require';
   throw new KeyferryError('usage', 'channel_binding of the journal must be disable, prefer or require.');
 }

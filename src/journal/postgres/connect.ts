@@ -69,7 +69,7 @@ async function open(
   ssl?: false | { readonly rejectUnauthorized: false },
   onPassword?: () => void,
 ): Promise<Client> {
-  const enableChannelBinding = requiresChannelBinding(url);
+  const enableChannelBinding = requiresChannelBinding(url, process.env.PGCHANNELBINDING);
   const { default: pg } = await import('pg');
   const client = new pg.Client({
     connectionString: url.href,

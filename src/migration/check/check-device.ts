@@ -9,7 +9,6 @@ import { type BoundDevice, isPublicObject, isWholeList, type OtherObject } from 
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { fullName, ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../device/in-parallel.ts';
-import { isLuna, outsideKeysWarning } from '../../device/luna.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isNShield, kmdataWarning } from '../../device/nshield.ts';
 import { quantity } from '../../encoding/quantities.ts';
@@ -171,7 +170,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
   notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
   for (const other of others) laterNotes.push(...(await withRetry(clock, () => formatNotes(old, other, objects))));
-  if (isLuna(old.description)) laterNotes.push(outsideKeysWarning(old.settings.name));
+  laterNotes.push(...(old.description.lastWarnings ?? []));
   notes.push(...laterNotes);
   for (const { settings, description } of others)
     if (isNShield(description)) notes.push(`${kmdataWarning(settings.name)}.`);

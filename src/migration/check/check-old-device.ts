@@ -1,7 +1,6 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
-import { isLuna, outsideKeysWarning } from '../../device/luna.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../device/serial-numbers.ts';
 import { keys } from '../../encoding/quantities.ts';
@@ -148,7 +147,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       },
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
-      lastWarnings: isLuna(old.description) ? [outsideKeysWarning(names.old)] : [],
+      lastWarnings: old.description.lastWarnings ?? [],
       explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
     };
   } finally {

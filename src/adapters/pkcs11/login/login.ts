@@ -8,13 +8,13 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isLuna, LUNA_ROLE_ADVICE } from '../../../device/luna.ts';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
 import type { Secret } from '../../../keys/secret.ts';
 import { withLock } from '../../../storage/lock.ts';
 import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
 import { statePath } from '../../../storage/state-records.ts';
+import { isLuna, LUNA_ROLE_ADVICE } from '../luna.ts';
 import { CKF, CKR, CKU, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError, type Handle, type TokenInfo } from '../module/cryptoki.ts';
 import { demandsLogin, NO_SUCH_LOGIN } from './login-need.ts';
@@ -74,7 +74,7 @@ const NOT_TRIED: ReadonlySet<number> = new Set([
   0x104, // CKR_USER_ANOTHER_ALREADY_LOGGED_IN
 ]);
 
-/** The device had no room for the call. Client SDK 3 of CloudHSM says so with CKR_OPERATION_ACTIVE ("HSM throttling"). */
+/** The device had no room for the call. CloudHSM's Client SDK 3 uses the first code (user guide, "HSM throttling"). */
 const BUSY: ReadonlySet<number> = new Set([CKR.OPERATION_ACTIVE, CKR.SESSION_COUNT, CKR.TOKEN_RESOURCE_EXCEEDED]);
 
 /** Sources: CloudHSM user guide, "Authenticate to the PKCS #11 library"; Yubico, "YubiHSM 2 PKCS#11 module". */

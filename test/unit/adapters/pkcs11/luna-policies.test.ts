@@ -46,7 +46,13 @@ test('a key that only wraps has a fingerprint on a partition that forbids multip
   const isOn = (template: readonly Attribute[], type: number): boolean =>
     template.some((each) => each.type === type && each.value instanceof Uint8Array && each.value[0] === 1);
   const { device } = await openStubbed({
-    personality: lunaClassicPersonality({ members: 1, label: 'generic', serial: 'L1', pin: '1234' }),
+    personality: lunaClassicPersonality({
+      members: 1,
+      label: 'generic',
+      serial: 'L1',
+      pin: '1234',
+      defects: {},
+    }),
     stub: (real) => ({
       C_GenerateKey: (session, mechanism, template) => {
         if (isOn(template, CKA.ENCRYPT) && isOn(template, CKA.UNWRAP))
