@@ -61,6 +61,7 @@ const JSON_FIELDS: readonly (readonly [command: string, form: string])[] = [
   ['devices', '{"devices":[{"name","adapter","driver","reachable","trust","serial","label","capabilities","error"}]}'],
   ['keys', '{"keys":[{"handle","id","label","class","type","bits","kcv","attributes","exportable","reason"}]}'],
   ['playbooks', '{"playbooks":[{"name","job","title"}]}'],
+  ['playbooks NAME', '{"name","job","title","file","yaml"}'],
   ['any command that fails', 'on stderr: {"error":{"code","message","device","outcome","hint"}}'],
 ];
 

@@ -5,7 +5,8 @@
  * generated from all three.
  */
 import { type Command, Option } from 'commander';
-import { assignment, example, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
+import type { GraphOptions } from './commands/graph.ts';
+import { assignment, example, isTyped, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
 
 /**
  * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
@@ -128,6 +129,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .description(
       'Reads migration.yaml, shows one plan, and asks once. Then it moves keys, replaces those that are not exportable, stores certificates, ' +
         're-encrypts files, and compares both devices. It never switches off or destroys a key, and it is always safe to repeat.\n' +
+        'migrate chooses the playbooks itself, and does for each what plan and run do. Use plan and run for a single playbook, such as your own.\n' +
         'Exit code 4 if people must do something first, and 3 if keys are blocked.',
     )
     .argument('[PLAN]', 'a file that --out has written; the command then does only what this plan has promised')
@@ -251,10 +253,11 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .command('playbooks')
     .summary('list the playbooks that come with keyferry, by job')
     .description(
-      'Lists the playbooks that come with keyferry, by job. keyferry help NAME shows the devices, inputs and steps of one. Needs no device.',
+      'Lists the playbooks that come with keyferry, by job. With NAME, shows the YAML of that playbook. keyferry help NAME shows only its devices, inputs and steps. Needs no device.',
     )
+    .argument('[NAME]', 'the playbook to show; a file or a pipe gets only its YAML')
     .option('--all', 'list all playbooks; a terminal otherwise gets only the main ones', false)
-    .addHelpText(...example('keyferry playbooks', 'keyferry help to-hsm', 'keyferry help unwrap-key'))
+    .addHelpText(...example('keyferry playbooks', 'keyferry playbooks classic-to-cloudhsm', 'keyferry playbooks to-hsm > mine.yaml', 'keyferry help unwrap-key'))
     .action(loading(shell, async () => (await import('./commands/playbooks.ts')).playbooks));
   program
     .command('validate')
@@ -268,24 +271,31 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/validate.ts')).validate));
   program
     .command('graph')
-    .summary('draw the state machine of a playbook')
+    .summary('draw the states of a run and the steps of a key')
     .description(
-      "Writes a playbook's state machine: as Mermaid, for documents, or as an XState machine, for stately.ai. With svg it draws the steps as a picture. Needs no device.",
+      'Draws the states of a run and the steps of a key: as text, which a terminal gets without --format, or as a page (html). Both mark where the run of --run stands.\n' +
+        'mermaid, for documents, and xstate, for stately.ai, have the complete state machines. svg is a picture of the steps. Needs no device.',
     )
-    .argument('<PLAYBOOK>', PLAYBOOK_ARGUMENT)
+    .argument('[PLAYBOOK]', `${PLAYBOOK_ARGUMENT}; by default, the playbook of the run`)
+    .option('--run <RUN>', 'mark where this run stands; without PLAYBOOK, the default is the latest run')
     .addOption(
-      new Option('--format <FORMAT>', 'the format of the drawing')
-        .choices(['mermaid', 'svg', 'html', 'xstate'])
+      new Option('--format <FORMAT>', 'the format of the drawing; a terminal gets text by default')
+        .choices(['mermaid', 'svg', 'html', 'xstate', 'text'])
         .default('mermaid'),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier picture')
-    .addHelpText(...example('keyferry graph playbook.yaml --format html --out playbook.html'))
-    .action(loading(shell, async () => (await import('./commands/graph.ts')).graph));
+    .addHelpText(...example('keyferry graph classic-to-cloudhsm', 'keyferry graph --run latest --format html --out run.html'))
+    .action(
+      execute(shell, async (command, playbook: string | undefined) => {
+        const options = { ...optionsOf<GraphOptions>(command), hasFormat: isTyped(command, 'format') };
+        return await (await import('./commands/graph.ts')).graph(shell, playbook, options);
+      }),
+    );
   const plan = program
     .command('plan')
     .summary('show what a run would do with every key, and why')
     .description(
-      'Reads the devices and shows what a run would do to every key, and why. Changes nothing on any device.\nExit code 3 if something blocks.',
+      'Reads the devices and shows what a run would do to every key, and why. Changes nothing on any device.\nFor a playbook, this is the same as run --dry-run. Without one, it is the same as migrate --dry-run.\nExit code 3 if something blocks.',
     )
     .argument('[PLAYBOOK]', `${PLAYBOOK_ARGUMENT}, or the file of a migration (default: migration.yaml)`)
     .option(...KEYS)
@@ -333,7 +343,8 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .description(
       'Makes a plan, shows it, asks for confirmation, and runs it. A plan file is checked against its digest and the devices, then run as it was ' +
         'reviewed.\nSafe to interrupt at any time: after one Ctrl-C the running calls finish, after two it stops at once. resume continues the run.\n' +
-        'If an unfinished run works on the same keys, run names it and offers to resume it. With --yes, it names it and starts a new run.',
+        'If an unfinished run works on the same keys, run names it and offers to resume it. With --yes, it names it and starts a new run.\n' +
+        'run carries out one playbook. migrate chooses and runs all playbooks that a device needs.',
     )
     .argument('<PLAYBOOK|PLANFILE>', `${PLAYBOOK_ARGUMENT}, or a file that plan --out wrote`)
     .option('-y, --yes', 'do not ask for confirmation', false)
@@ -371,7 +382,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     )
     .argument(
       '[RUN]',
-      'the id of a run, the beginning of that id, or latest; by default the latest unfinished run. If several are unfinished, keyferry asks you on a terminal',
+      'the id of a run, the beginning of that id, or latest for the newest unfinished run, which is also the default. If several are unfinished, keyferry asks you on a terminal',
     )
     .option(...CONCURRENCY)
     .option('--wait', 'wait for missing approvals instead of stopping', false)
@@ -421,7 +432,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('overview')
     .summary('show the whole migration on one screen')
     .description(
-      'Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the state directory, so only check says whether the device can go.',
+      'Where does the whole migration stand? Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the state directory, so only check says whether the device can go.',
     )
     .option('--items', 'list all keys', false)
     .addOption(
@@ -440,7 +451,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('status')
     .summary('show the state of a run and of its keys')
     .description(
-      'Shows the phase of a run, how many keys arrived, what failed and why, and which temporary objects are still on the devices.',
+      'How far is this run? Shows the phase of a run, how many keys arrived, what failed and why, and which temporary objects are still on the devices.',
     )
     .argument('[RUN]', RUN_ARGUMENT)
     .option('--items', 'list all keys', false)
@@ -468,7 +479,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('verify')
     .summary('compare every key on the target with its source again')
     .description(
-      'Compares every key that a run moved, or found on the target, with its source again: its material, its usage and its restrictions. ' +
+      'Are the copies of this run still right? Compares every key that a run moved, or found on the target, with its source again: its material, its usage and its restrictions. ' +
         'Changes nothing on the devices, and records the result for status and report. ' +
         'Keys that fail then need attention, and retry moves missing keys again. Exit code 5 if a key fails.',
     )
@@ -486,7 +497,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('check')
     .summary('say whether you still need the old device')
     .description(
-      'Reads the devices as they are now, and compares every object of the old one by material, usage and restrictions. It needs no run, so it ' +
+      'Can the old device go? Reads the devices as they are now, and compares every object of the old one by material, usage and restrictions. It needs no run, so it ' +
         'also checks keys that other tools have moved. Runs add what devices cannot show: successors, files and receipts. Changes nothing on ' +
         'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5.',
     )
@@ -514,14 +525,14 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .command('report')
     .summary('write the result of every key as a page, CSV or JSON')
     .description(
-      'Writes the result of every key of a run: a page to read, print and sign (html), one row for each key (csv), or everything (json).\n' +
-        'mapping lists the old and new id, ARN and alias of each key, and env writes them as variables for applications. Needs no device.',
+      'What happened to each key? Writes the result of every key of a run: a page to read, print and sign (html), one row for each key (csv), or everything (json).\n' +
+        'mapping lists the old and new id, ARN and alias of each key, and env writes them as variables for applications. Without --format and --out, a terminal gets a summary. Needs no device.',
     )
     .argument('[RUN]', RUN_ARGUMENT)
     .addOption(
       new Option(
         '--format <FORMAT>',
-        'the format of the report; the default is json with --json or --out FILE.json, html with --out FILE.html, and otherwise csv',
+        'the format of the report; the default is json with --json or --out FILE.json, html with --out FILE.html, a summary on a terminal, and otherwise csv',
       ).choices(['csv', 'json', 'html', 'mapping', 'env']),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier report')

@@ -36,6 +36,13 @@ Moves cryptographic keys between HSMs: planned, journalled, resumable, verified.
   run       make a plan, ask for confirmation, and run the plan
   status    show the state of a run and of its keys
 
+plan and run work with one playbook. migrate plans and runs all playbooks that a device needs.
+How far is this run?                      keyferry status
+Where does the whole migration stand?     keyferry overview
+Are the copies of this run still right?   keyferry verify
+Can the old device go?                    keyferry check
+What happened to each key?                keyferry report
+
 More commands: devices, keys, survey, playbooks, validate, graph, worker, resume, retry, cancel, rollback, \
 approval-request, approve, overview, runs, verify, report, rehearse, runbook, console, simulator, completion, help
 Options of every command: ${OPTIONS.join('  ')}

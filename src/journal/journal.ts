@@ -101,6 +101,8 @@ export interface Journal {
     readonly item?: number;
     /** Only intents and outcomes of these steps. */
     readonly steps?: readonly string[];
+    /** Only entries of the items that are still pending. */
+    readonly isPending?: true;
     /** Only entries behind the one with this number. */
     readonly after?: number;
   }): Iterable<StoredEntry>;

@@ -70,6 +70,8 @@ export function overviewOf(runs: KnownRuns): Overview {
     places.keys.flatMap((key) => (key.place === 'needsAttention' || isKept(key) ? [] : key.entry)),
     days,
   );
+  // A later run may have finished such keys.
+  const onTheirWay = Math.min(counts.toDo, runs.records.reduce((sum, record) => sum + (record.onTheirWay ?? 0), 0));
   const simulated = [
     ...runs.records.flatMap(({ devices }) =>
       devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
@@ -82,7 +84,7 @@ export function overviewOf(runs: KnownRuns): Overview {
     milestones: milestonesOf(places, runs.ledger),
     assurances: assurancesOf(places, runs.ledger),
     sentence:
-      [...keySentences({ places, total, counts, waitingTimeEnds, standing }, days), ...fileSentences(runs.ledger)].join(
+      [...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay), ...fileSentences(runs.ledger)].join(
         ' ',
       ) || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
@@ -100,6 +102,7 @@ export function overviewOf(runs: KnownRuns): Overview {
 function keySentences(
   facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
   days: number | undefined,
+  onTheirWay: number,
 ): readonly string[] {
   const { places, total, counts, waitingTimeEnds, standing } = facts;
   if (total === 0) return [];
@@ -118,6 +121,7 @@ function keySentences(
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
     `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`,
+    ...sentence(onTheirWay, '# more was on its way, and may be there.', '# more were on their way, and may be there.'),
     ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
     ...sentence(
       counts.openData + counts.otherFormat,

@@ -19,6 +19,7 @@ import { type Counts, isAlreadyThere, type Journal, type SkippedBy, type StoredI
 import type { Ownership } from '../journal/owned-run.ts';
 import { clockError } from '../journal/shared-work.ts';
 import { isKeyRef, labelText } from '../keys/key-record.ts';
+import { countOnTheirWay } from '../ledger/begun-items.ts';
 import { HELD, type LeftoverCause } from '../plan-model/causes.ts';
 import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
 import { nounOf, workOf } from '../plan-model/work.ts';
@@ -83,6 +84,8 @@ export interface RunRecord {
   readonly reason: string | null;
   readonly counts: Counts;
   readonly skippedBy: SkippedBy;
+  /** The pending keys that may be on the target already. Absent while the run is at work, and when it is over. */
+  readonly onTheirWay?: number | undefined;
   /** How long processes have worked on the run, up to the last journal entry that was read. */
   readonly seconds: number;
   readonly leftovers: readonly RecordedObject[];
@@ -237,6 +240,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
   const isOutdated = ownership === null && !isOver(state);
   const head = journal.head();
   const plan = head.plan as PlanHead;
+  const entries: Journal['entries'] = (filter) => journal.entries(filter);
   const approvals = readApprovals(journal, Date.now());
   const signed = plan.migrationPlan?.approval;
   for (const each of signed?.signatures.toReversed() ?? [])
@@ -253,6 +257,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
     isOutdated,
     counts: journal.counts(),
     skippedBy: journal.skippedBy(),
+    onTheirWay: isOwned || isOver(state) || isRollback ? undefined : countOnTheirWay({ plan, entries }),
     seconds,
     leftovers: [...leftovers.values()],
     wrappingKeys: wrappingKeys.filter(({ device, object }) => leftovers.has(`${device}\n${object}`)),
@@ -278,7 +283,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
     checks,
     items: (states) => journal.items(states),
     textsOf: (item) => outputTexts(journal, item),
-    entries: (filter) => journal.entries(filter),
+    entries,
     isOver: isOver(state),
   };
 }

@@ -3,8 +3,8 @@
 import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
 import { signPlan } from '../../migration/plan-signatures.ts';
 import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import { migrationOf, type PlanHead } from '../../plan-model/model.ts';
-import { workOf } from '../../plan-model/work.ts';
+import { migrationOf, type PlanHead, stageOf } from '../../plan-model/model.ts';
+import { isRetiring } from '../../playbook/stages.ts';
 import { findRun } from '../../session/project/find-run.ts';
 import { planToSign } from '../../session/project/plan-to-sign.ts';
 import { approveRun, submissionOf } from '../../session/runs/approve-run.ts';
@@ -42,10 +42,15 @@ export async function approve(
   return 0;
 }
 
-/** `retire` continues its own run, and then checks the devices. */
+/**
+ * `migrate` and `retire` continue their own runs, and then do the rest of their work. A run of a saved plan is resumed,
+ * because its journal does not have the path of the plan file.
+ */
 async function continuation(run: string, plan: PlanHead, options: CommonOptions): Promise<string> {
-  const isOfRetire = plan.migration !== undefined && workOf(plan).kind === 'destroy' && !options.json;
-  const standing = isOfRetire ? await findStanding(options, { name: migrationOf(plan) }) : undefined;
+  const isOfMigration = plan.migration !== undefined && plan.migrationPlan === undefined && !options.json;
+  const standing = isOfMigration ? await findStanding(options, { name: migrationOf(plan) }) : undefined;
   const command = standing && nextArguments(standing, options.folder);
-  return command?.startsWith('retire --step 3') ? command : `resume ${run}`;
+  const stage = stageOf(plan);
+  const first = isRetiring(stage) ? `retire --step ${stage.at(-1)}` : 'migrate';
+  return command?.startsWith(first) ? command : `resume ${run}`;
 }

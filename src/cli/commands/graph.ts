@@ -1,52 +1,103 @@
 /**
- * The command `graph`: prints a playbook in one of four formats. `mermaid` (for documents) and `xstate` (for tools)
- * show two state machines, one of the run and one of an item. `svg` is a picture of the steps, and `html` is a page
- * with it.
+ * The command `graph`: draws a playbook. `text` and `html` are for people: they show the states of a run and the steps
+ * of a key, and can mark where a run stands. `mermaid` (for documents) and `xstate` (for tools) have two complete state
+ * machines, one of the run and one of an item. `svg` is a picture of the steps.
  */
 import type { Playbook } from '../../playbook/model.ts';
-import { html } from '../../report/markup.ts';
+import { quotedPath } from '../../encoding/shell-word.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { findRun, runsIn, shortName } from '../../session/project/find-run.ts';
+import { withRecord } from '../../session/project/read-run.ts';
+import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { graphPage } from '../views/graph-page.ts';
+import { graphText } from '../views/graph-text.ts';
+import { positionOf, type RunPosition } from '../views/run-states.ts';
 import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { publicState, runMachine } from '../../workflows/run/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../../workflows/step/sequence.machine.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen } from '../terminal/screen.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
 import { playbookPicture } from '../views/playbook-picture.ts';
 
-const FORMATS = ['mermaid', 'xstate', 'svg', 'html'] as const;
+const FORMATS = ['mermaid', 'xstate', 'svg', 'html', 'text'] as const;
 
 export interface GraphOptions {
   readonly format: (typeof FORMATS)[number];
   /** The file to write instead of stdout. */
   readonly out?: string;
+  readonly run?: string;
 }
 
-export async function graph(shell: Shell, file: string, options: CommonOptions & GraphOptions): Promise<number> {
-  const playbook = await readPlaybook(file, options, { isOnlyShown: true });
-  await sayUnusedFiles(playbook, shell.notice);
-  const text = playbookGraph(playbook, options.format);
-  if (options.out !== undefined) {
-    const { out } = options;
-    await warnAboutName(shell, out, options.format);
-    const starts = FORMATS.map((format) => playbookGraph(playbook, format).slice(0, START));
+/** `hasFormat` is true if the operator has typed `--format`. */
+type Options = CommonOptions & GraphOptions & { readonly hasFormat: boolean };
+
+interface Subject {
+  readonly playbook: Playbook;
+  readonly position?: RunPosition;
+}
+
+export async function graph(shell: Shell, file: string | undefined, options: Options): Promise<number> {
+  const { out, json } = options;
+  const subject = await subjectOf(shell, file, options);
+  const format = formatOf(shell, subject, options);
+  const screen = createScreen(shell.io);
+  const text = playbookGraph(subject, format, out === undefined && !json ? screen.width : null);
+  if (out !== undefined) {
+    await warnAboutName(shell, out, format);
+    const starts = FORMATS.map((each) => playbookGraph(subject, each, null).slice(0, START));
     const aboutCopy = await writeOutput(out, [text.trimEnd()], () => judgeByStart(out, text.slice(0, START), starts));
-    await createScreen(shell.io).note(`Picture of ${file} written to ${out}${aboutCopy}`);
+    await screen.note(`Picture of ${file ?? `run ${subject.position?.run}`} written to ${out}${aboutCopy}`);
     return 0;
   }
-  const line = options.json ? JSON.stringify({ format: options.format, graph: text }) : text.trimEnd();
-  await shell.io.stdout.write(`${line}\n`);
+  await screen.text(`${json ? JSON.stringify({ format, graph: text }) : text.trimEnd()}\n`);
+  if (format === 'text' && !json && shell.io.stdout.isTerminal) await showNext(screen, subject, file ?? '', options);
   return 0;
+}
+
+/** A run is drawn with the playbook that its plan has stored, because the file may have changed since. */
+async function subjectOf(shell: Shell, file: string | undefined, options: Options): Promise<Subject> {
+  const named = file === undefined ? undefined : await readPlaybook(file, options, { isOnlyShown: true });
+  if (named !== undefined && options.run === undefined) {
+    await sayUnusedFiles(named, shell.notice);
+    return { playbook: named };
+  }
+  if (options.run === undefined && (await runsIn(options.home)).length === 0)
+    throw new KeyferryError('usage', 'There is no run yet, so graph needs the name of a playbook.', {
+      hint: 'List the names with: keyferry playbooks',
+    });
+  return await withRecord(options.home, await findRun(options.home, options.run), async (record) => {
+    const { run, plan } = record;
+    if (named !== undefined && named.name !== plan.playbook)
+      throw new KeyferryError('usage', `Run ${run} has the playbook "${plan.playbook}", and not "${named.name}".`, {
+        hint: `Leave out the playbook: keyferry graph --run ${run}`,
+      });
+    return { playbook: await pinnedPlaybook(plan, options), position: positionOf(record) };
+  });
+}
+
+/** Without `--format`, files and pipes get Mermaid. It cannot mark a run, so a run gets a format for people. */
+function formatOf({ io }: Shell, { position }: Subject, { format, hasFormat, out, json }: Options): Options['format'] {
+  if (hasFormat) return format;
+  if (position !== undefined) return /\.html?$/i.test(out ?? '') ? 'html' : 'text';
+  return io.stdout.isTerminal && out === undefined && !json ? 'text' : format;
+}
+
+async function showNext(screen: Screen, { position }: Subject, file: string, { home }: Options): Promise<void> {
+  const name = position === undefined ? escapeControls(quotedPath(file)) : await shortName(home, position.run);
+  await screen.next(`graph ${position ? '--run ' : ''}${name} --format html --out graph.html`, 'get this as a page');
+  await screen.next(position === undefined ? `run ${name} --dry-run` : `${position.isOver ? 'report' : 'status'} ${name}`);
 }
 
 /** All pictures of a format begin with the same characters, at least this many. */
 const START = 12;
 
-function playbookGraph(playbook: Playbook, format: GraphOptions['format']): string {
-  if (format === 'html') {
-    const head = html`<!doctype html><html lang="en"><head><meta charset="utf-8"><title>${playbook.title}</title><style>svg { max-width: 100%; height: auto; }</style></head>`;
-    return `${head.text}<body>${playbookPicture(playbook)}</body></html>`;
-  }
+/** `width` is that of the terminal, or null. */
+function playbookGraph({ playbook, position }: Subject, format: GraphOptions['format'], width: number | null): string {
+  if (format === 'text') return graphText(playbook, position, width);
+  if (format === 'html') return graphPage(playbook, position);
   if (format === 'svg') return playbookPicture(playbook);
   const spec = itemSpec(playbook);
   if (format === 'xstate') {

@@ -5,7 +5,7 @@ import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts
 import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { factOf } from '../../plan/steps/gated-steps.ts';
+import { stepInWords } from '../views/step-words.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeShape, nameType } from '../../schema/describe-shape.ts';
 import { nearest } from '../../schema/nearest.ts';
@@ -94,19 +94,13 @@ function actionLines(screen: Screen, offers: readonly OfferedAction[]): readonly
 
 function playbookLines(screen: Screen, playbook: Playbook): readonly string[] {
   const { name, title, devices, inputs, prepare, canary, each, afterEach, file } = playbook;
-  // The summary of the action would make a harmless move look as if it destroyed the source keys.
-  const isCleanUp = (step: Step): boolean => step.spec.establishes === 'destroyed' && factOf(step, playbook) === null;
   const steps = (heading: string, block: readonly Step[]): readonly string[] =>
     definitionLines(
       screen,
       heading,
       block.map((step) => [
         `${step.target}.${step.action}`,
-        sentences(
-          step.name ?? (isCleanUp(step) ? 'delete an auxiliary key, such as a wrapping key' : step.spec.summary),
-          step.when !== null && 'only under a condition',
-          step.approval !== null && `needs a quorum of ${step.approval.quorum}`,
-        ),
+stepInWords(step, playbook),
       ]),
     );
   const item = playbook.over?.kind === 'files' ? 'file' : 'key';
@@ -134,5 +128,6 @@ function playbookLines(screen: Screen, playbook: Playbook): readonly string[] {
     ...steps('Steps at the end', playbook.finally),
     '',
     `File: ${file?.path}`,
+    `To see its YAML: keyferry playbooks ${name}`,
   ];
 }

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { quoted, quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { finalSentences, removesAnything } from '../../plan/forecast/highlights.ts';
 import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/saved/plan-file.ts';
 import type { Plan, PlanHead } from '../../plan-model/model.ts';
 import { readPlaybook } from '../../session/project/named-playbook.ts';
@@ -14,6 +15,7 @@ import { keyListOf, type ListOptions, planFor } from '../../session/runs/ready-r
 import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
 import { printPlan } from '../views/plan-view.ts';
@@ -36,8 +38,12 @@ export interface PlanOptions extends ListOptions {
 
 export const isBlocked = (head: PlanHead): boolean => head.summary.block > 0 || head.blocks.length > 0;
 
-/** True if every step that changes something does so on a simulated device. Files count as real. */
-export function changesOnlySimulators(head: PlanHead): boolean {
+/**
+ * True if Enter may agree to the plan: it changes only simulated devices, and all of it can be undone. People practise
+ * on simulators, so they must meet the same question there before a final step. Files count as real.
+ */
+export function isHarmless(head: PlanHead): boolean {
+  if (finalSentences(head).length > 0 || removesAnything(head)) return false;
   const simulated = new Set(head.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name));
   const { prepare, canary, each, afterEach = [], finally: last } = head;
   return [...prepare, ...(canary ? [canary] : []), ...each, ...afterEach, ...last].every(
@@ -87,8 +93,10 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
         `Plan written to ${options.out}. Run it with: keyferry ${runOf(options.out, bound, plan, shell)}`,
       );
     if (options.html !== undefined) await showPlanPage(screen, plan, options.html);
-    await showUnfinishedRuns(shell, plan, options);
+    const unfinished = await showUnfinishedRuns(shell, plan, options);
     if (!options.json) {
+      if (screen.width !== null && options.out === undefined && unfinished.length === 0)
+        await showWayOn(shell, { file, bound, plan }, options);
       await showOtherRoutes(screen, plan, bound);
       await showOpenHandovers(screen, options.home);
     }
@@ -98,8 +106,42 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
   }
 }
 
+/** Ends a plan that is not saved with the command that makes it again and runs it. */
+async function showWayOn(
+  shell: Shell,
+  { file, bound, plan }: { readonly file: string; readonly bound: BoundPlaybook; readonly plan: Plan },
+  options: CommonOptions & PlanOptions,
+): Promise<void> {
+  const screen = createScreen(shell.io);
+  const { summary, blocks } = plan.head;
+  if (blocks.length > 0 || (summary.total > 0 && summary.move === 0)) return;
+  if ([...bound.devices.values()].every(({ description }) => description.salt === undefined))
+    await screen.result(screen.styles.dim(NEW_DIGEST));
+  const command = escapeControls([runOf(file, bound, plan, shell), ...choicesIn(options, bound)].join(' '));
+  if (summary.block === 0) await screen.next(command);
+  else await screen.next(`${command} --skip-blocked`, 'go on without what is blocked');
+}
+
+const NEW_DIGEST = 'Each plan has a random salt, so its digest is new each time. --out FILE saves a plan to run later.';
+
+/** Returns the options with which the operator has chosen the devices, the inputs and the keys. */
+function choicesIn(options: CommonOptions & PlanOptions, { playbook }: BoundPlaybook): readonly string[] {
+  const { device, input, keys, sheet, wave, concurrency, fingerprint } = options;
+  const inputs = Object.entries(input).filter(([name]) => playbook.inputs[name]?.type !== 'secret');
+  return [
+    ...Object.entries(device).map(([role, name]) => `--device ${quoted(`${role}=${name}`)}`),
+    ...inputs.map(([name, value]) => `-i ${quoted(`${name}=${value}`)}`),
+    ...(keys === undefined ? [] : [`--keys ${quotedPath(keys)}`]),
+    ...Object.entries({ sheet, wave, concurrency }).flatMap(([name, value]) =>
+      value === undefined ? [] : `--${name} ${quoted(String(value))}`,
+    ),
+    ...(fingerprint ? [] : ['--no-fingerprint']),
+  ];
+}
+
 /**
- * Returns the command that runs a plan file. The file has the devices and inputs, but no secrets and no permissions.
+ * Returns the command that runs a plan file or a playbook. A plan file has the devices and inputs, but no secrets and no
+ * permissions.
  */
 function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }: Shell): string {
   const given = io.secretInputs ?? '';

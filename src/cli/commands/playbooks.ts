@@ -1,15 +1,25 @@
-/** The command `playbooks`: lists the playbooks that come with keyferry by their job. */
+/** The command `playbooks`: lists the playbooks that come with keyferry by their job, or shows one of them. */
 
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { nearest } from '../../schema/nearest.ts';
+import { packagedPlaybook } from '../../session/package-files.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { playbooksByJob, usualPlaybooks } from '../../session/project/playbook-jobs.ts';
+import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../session/project/playbook-jobs.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen, resultLines } from '../terminal/screen.ts';
+import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { definitionLines } from '../views/definition-lines.ts';
 
-export async function playbooks({ io }: Shell, options: CommonOptions & { readonly all: boolean }): Promise<number> {
-  const screen = createScreen(io, '');
+export async function playbooks({ io }: Shell, requested: string | undefined, options: CommonOptions & { readonly all: boolean }): Promise<number> {
+  const screen = createScreen(io, requested === undefined ? '' : options.carried);
   const all = playbooksByJob();
+  if (requested !== undefined) {
+    await showPlaybook(screen, namedIn(all, requested), options);
+    return 0;
+  }
   if (options.json) {
     await screen.json({ playbooks: all });
     return 0;
@@ -24,6 +34,34 @@ export async function playbooks({ io }: Shell, options: CommonOptions & { readon
   );
   await resultLines(screen, [...lines.slice(1), '']);
   if (isShort) await screen.next('playbooks --all', `list all ${all.length} playbooks`);
-  await screen.next(`help ${all[0]?.name}`, 'see the devices, inputs and steps of a playbook');
+  await screen.next(`playbooks ${all[0]?.name}`, 'see a playbook with its YAML');
   return 0;
+}
+
+/** Throws `usage` if no playbook has the name. The name of a series gets the names of its playbooks as the hint. */
+function namedIn(all: readonly ListedPlaybook[], requested: string): ListedPlaybook {
+  const stem = requested.replace(/\.yaml$|(?:…|\.{3})$/, '');
+  const playbook = all.find(({ name }) => name === stem);
+  if (playbook !== undefined) return playbook;
+  const names = all.map(({ name }) => name);
+  const series = stem === '' ? [] : names.filter((name) => name.startsWith(stem));
+  const similar = series.length > 0 ? series.join(' or ') : nearest(stem, names);
+  throw new KeyferryError('usage', `No playbook with the name "${requested}" comes with keyferry.`, {
+    hint: similar === undefined ? 'List the names with: keyferry playbooks --all' : `Did you mean ${similar}?`,
+  });
+}
+
+/** A file or a pipe gets only the YAML, so that people can begin their own playbook with it. */
+async function showPlaybook(screen: Screen, playbook: ListedPlaybook, { json, devices }: CommonOptions): Promise<void> {
+  const { name, title } = playbook;
+  const file = fileURLToPath(packagedPlaybook(`${name}.yaml`));
+  const yaml = await readFile(file, 'utf8');
+  if (json) return await screen.json({ ...playbook, file, yaml });
+  await screen.text(yaml);
+  if (screen.width === null) return;
+  // The end of a long output stays on the screen.
+  await screen.result(`\n${screen.styles.bold(name)}: ${title}\nFile: ${file}`);
+  await screen.next(`graph ${name}`, 'see its steps in short');
+  if (!existsSync(devices)) await screen.next('init', 'describe your devices, or get simulated ones');
+  await screen.next(`run ${name} --dry-run`, 'see what it would do');
 }

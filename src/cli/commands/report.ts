@@ -1,13 +1,13 @@
 /**
- * The command `report`: writes the record of a run, or of all runs together, as CSV, JSON or an HTML page. It needs
- * only the journals.
+ * The command `report`: writes the record of a run, or of all runs together, as CSV, JSON or an HTML page. A terminal
+ * gets a summary unless it asks for a format. The command needs only the journals.
  */
 import { quantity } from '../../encoding/quantities.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { allRunsIn, migrationPageIn, overviewIn } from '../../migration/evidence/read-overview.ts';
 import type { AllRuns } from '../../report/all-runs.ts';
 import type { Mappings } from '../../report/mapping.ts';
-import { findRun } from '../../session/project/find-run.ts';
+import { findRun, shortName } from '../../session/project/find-run.ts';
 import { withRecord } from '../../session/project/read-run.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';
@@ -87,6 +87,7 @@ export async function report(
   const { out } = options;
   await warnAboutName(shell, out, format === 'mapping' && options.json ? 'json' : format);
   const { one, all, start } = await FORMATS[format](options.json, screen);
+  const isSummary = shell.io.stdout.isTerminal && !options.json && (options.format ?? out) === undefined;
   const write = async (lines: AsyncIterable<string>, what: string): Promise<void> => {
     if (out === undefined) return await resultLines(screen, lines);
     const formats = await Promise.all(Object.values(FORMATS).map((load) => load(false, screen)));
@@ -97,13 +98,19 @@ export async function report(
   if (options.all) {
     if (requestedRun !== undefined)
       throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
+    if (isSummary) {
+      await findRun(options.home);
+      await (await import('../views/report-view.ts')).showSummaryOfAll(screen, await overviewIn(options.home));
+      return 0;
+    }
     const runs = await allRunsIn(options.home, options.format === 'mapping' || options.format === 'env');
     await write(all(runs, options.home), quantity(runs.records.length, 'run'));
     return 0;
   }
   const run = await findRun(options.home, requestedRun);
   await withRecord(options.home, run, async (record) => {
-    await write(one(record, options.home), `run ${run}`);
+    if (!isSummary) return await write(one(record, options.home), `run ${run}`);
+    await (await import('../views/report-view.ts')).showSummary(screen, record, await shortName(options.home, run));
   });
   return 0;
 }

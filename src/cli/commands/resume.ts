@@ -3,7 +3,13 @@
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
 
-import { findRun, unfinishedRuns } from '../../session/project/find-run.ts';
+import { findRun, LATEST, unfinishedRuns } from '../../session/project/find-run.ts';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { operatorError } from '../../errors/or-error.ts';
+import { removesAnything } from '../../plan/forecast/highlights.ts';
+import { workOf } from '../../plan-model/work.ts';
+import { recordOf } from '../../session/project/read-run.ts';
+import type { RunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';
@@ -19,7 +25,7 @@ export async function resume(
   requestedRun: string | undefined,
   options: CommonOptions & ResumeCommandOptions,
 ): Promise<number> {
-  const run = requestedRun === undefined ? await chooseRun(shell, options) : await findRun(options.home, requestedRun);
+  const run = requestedRun === undefined ? await chooseRun(shell, options) : await namedRun(shell, requestedRun, options);
   return await continueAndFollow(shell, options, {
     run,
     mode: 'resume',
@@ -27,6 +33,25 @@ export async function resume(
     wait: options.wait,
   });
 }
+
+/**
+ * A pause advises `resume latest`, so that name still finds the paused run after a newer run has ended. `resume` asks
+ * no question, so an older run that takes something away needs its id.
+ */
+async function namedRun(shell: Shell, name: string, options: CommonOptions): Promise<string> {
+  const newest = await findRun(options.home, name);
+  if (name !== LATEST || !(await recordOf(options.home, newest)).isOver) return newest;
+  const unfinished = await unfinishedRuns(options.home, async () => undefined).catch(operatorError);
+  if (unfinished instanceof KeyferryError) return newest;
+  if (!unfinished.some(takesAway)) return await chooseRun(shell, options);
+  const message = `The latest run, ${newest}, is over. Still unfinished: ${unfinished.map(runInWords).join(', ')}.`;
+  throw new KeyferryError('run-finished', message, {
+    hint: `Nothing was changed. If you mean the newest of these, name it: keyferry resume ${unfinished[0].run}`,
+  });
+}
+
+const takesAway = ({ plan, isRollback }: RunRecord): boolean =>
+  isRollback || removesAnything(plan) || ['retire', 'commit'].includes(workOf(plan).kind);
 
 /** With several unfinished runs, the operator chooses. Scripts get the latest one, and a notice about the others. */
 async function chooseRun({ io, notice }: Shell, { home, json }: CommonOptions): Promise<string> {

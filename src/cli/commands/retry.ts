@@ -11,7 +11,7 @@ import { keysToRetry } from '../../session/runs/retry-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';
-import { changesOnlySimulators } from './plan.ts';
+import { isHarmless } from './plan.ts';
 
 export interface RetryOptions {
   readonly yes: boolean;
@@ -28,7 +28,7 @@ export async function retry(
   const again = keysToRetry(record);
   if (!options.yes)
     await confirm(shell.io, `Retry ${quantity(again, nounOf(record.plan))}?`, {
-      isEnterYes: changesOnlySimulators(record.plan),
+      isEnterYes: isHarmless(record.plan),
     });
   return await continueAndFollow(shell, options, { run, mode: 'retry', concurrency: options.concurrency ?? null });
 }

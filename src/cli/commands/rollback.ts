@@ -15,7 +15,6 @@ import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
 import { showRollback } from '../views/rollback-view.ts';
-import { changesOnlySimulators } from './plan.ts';
 
 export interface RollbackOptions {
   readonly yes: boolean;
@@ -39,7 +38,6 @@ export async function rollback(
   }
   const record = await recordOf(options.home, run);
   const { state, isRollback, counts, plan } = record;
-  const isEnterYes = changesOnlySimulators(plan);
   if (!isOver(state) && !isRollback) {
     if (options.dryRun) {
       throw new KeyferryError('usage', `Run ${run} has not ended, so there is no plan to roll it back yet.`, {
@@ -48,7 +46,7 @@ export async function rollback(
     }
     const pending =
       counts.pending === 0 ? '' : ` ${quantity(counts.pending, nounOf(plan))} will not be ${verbsOf(plan).not}.`;
-    if (!options.yes) await confirm(shell.io, `Run ${run} has not ended. Cancel it first?${pending}`, { isEnterYes });
+    if (!options.yes) await confirm(shell.io, `Run ${run} has not ended. Cancel it first?${pending}`);
     const exitCode = await continueAndFollow(shell, options, { run, mode: 'cancel', concurrency: null });
     if (!isOver((await recordOf(options.home, run)).state)) return exitCode;
   }
@@ -70,7 +68,7 @@ export async function rollback(
     }
     if (options.dryRun || isIdle) return 0;
     const question = keys.length === 0 ? 'Write the manifest?' : `Roll back ${quantity(tally.undone, nounOf(plan))}?`;
-    if (!options.yes) await confirm(shell.io, question, { isEnterYes });
+    if (!options.yes) await confirm(shell.io, question);
     return (await start(keys, following(shell, options))).exitCode;
   });
 }

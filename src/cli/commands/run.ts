@@ -20,7 +20,7 @@ import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
 import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
-import { changesOnlySimulators, isBlocked, type PlanOptions, runPlan } from './plan.ts';
+import { isHarmless, isBlocked, type PlanOptions, runPlan } from './plan.ts';
 
 export interface RunOptions extends Omit<PlanOptions, 'html' | 'format'> {
   readonly yes: boolean;
@@ -80,10 +80,10 @@ async function shownRun(shell: Shell, ready: ReadyRun, options: CommonOptions & 
     const isAllowed = options.expectDigest === undefined || record.plan.digest === plan.head.digest;
     if (record.isOwned || record.isRollback || !isAllowed) continue;
     const offer = `Resume run ${record.run} instead of starting a new one?`;
-    if (await agrees(shell.io, offer, changesOnlySimulators(record.plan))) return record;
+    if (await agrees(shell.io, offer, isHarmless(record.plan))) return record;
   }
   const asked = `${onlyHereText(plan.head)} ${question(plan.head, ready.stale.size + ready.arrived.size)}`.trim();
-  const ask = () => confirm(shell.io, asked, { isEnterYes: changesOnlySimulators(plan.head) });
+  const ask = () => confirm(shell.io, asked, { isEnterYes: isHarmless(plan.head) });
   const steps = { confirm: options.yes ? undefined : ask, follow: following(shell, options) };
   return (await start(ready, options, steps)).exitCode;
 }

@@ -19,7 +19,7 @@ export class DeclinedError extends KeyferryError {
 
 /**
  * Rejects with `confirmation-required` if there is no terminal or the answer is not yes. With `isEnterYes`, an empty
- * line means yes. Use it only if nothing real can change.
+ * line means yes. Use it only if nothing real can change, and nothing is final.
  */
 export async function confirm(
   io: Io,

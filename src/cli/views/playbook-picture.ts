@@ -10,6 +10,7 @@ import { html, type Markup } from '../../report/markup.ts';
 const COLUMN = 280;
 const BOX = { width: 248, height: 30 };
 const ROW = 48;
+const MARK = 18;
 const MARGIN = 24;
 const TITLE = 40;
 
@@ -19,6 +20,7 @@ const ITSELF = 'keyferry';
 const STYLE = `
 text { font: 14px system-ui, sans-serif; fill: #1c2330; } .title { font-weight: 600; } .soft { fill: #5b6678; font-size: 13px; }
 .column { fill: #f5f7fa; } .step { fill: #fff; stroke: #98a3b3; } .destroy { stroke: #c4314b; } .create { stroke: #1a7f4b; }
+.step.marked { fill: #fff6e0; stroke: #d99a1c; stroke-width: 3; } .mark { fill: #8a4b00; font-weight: 600; font-size: 13px; }
 path { fill: none; stroke: #5b6678; } marker path { fill: #5b6678; }`;
 
 /**
@@ -45,7 +47,8 @@ function columnsOf({ over, devices }: Playbook, steps: readonly Step[]): readonl
   return names.map((name, index) => ({ name, x: MARGIN + index * COLUMN }));
 }
 
-export function playbookPicture(playbook: Playbook): string {
+/** `marks` maps the ids of steps in `each` to a few words, which stand inside their boxes. */
+export function playbookPicture(playbook: Playbook, marks?: ReadonlyMap<string, string>): string {
   const { prepare, canary, each, afterEach, finally: last } = playbook;
   const blocks = [
     { title: 'Before the keys', steps: prepare },
@@ -70,10 +73,14 @@ export function playbookPicture(playbook: Playbook): string {
       const { x } = columnOf(step);
       const middle = x + COLUMN / 2;
       const next = steps[index + 1];
+      const mark = step.block === 'each' ? marks?.get(step.id) : undefined;
+      const more = mark === undefined ? 0 : MARK;
       parts.push(
-        html`<rect class="step ${effectOf(step, playbook)}" x="${middle - BOX.width / 2}" y="${y}" width="${BOX.width}" height="${BOX.height}" rx="6"/>
+        html`<rect class="step ${effectOf(step, playbook)}${mark === undefined ? '' : ' marked'}" x="${middle - BOX.width / 2}" y="${y}" width="${BOX.width}" height="${BOX.height + more}" rx="6"/>
 <text x="${middle}" y="${y + 20}" text-anchor="middle">${step.action}${step.approval === null ? '' : ` (${step.approval.quorum} approvals)`}</text>`,
       );
+      y += more;
+      if (mark !== undefined) parts.push(html`<text class="mark" x="${middle}" y="${y + 20}" text-anchor="middle">${mark}</text>`);
       if (next !== undefined) {
         const [from, to] = [y + BOX.height, y + ROW - 2];
         parts.push(

@@ -60,6 +60,7 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   const idle = state === 'done' && !isIncomplete ? nothingLeft(result) : null;
   return [
     ...lines,
+    ...(result.onTheirWay ? [ON_THEIR_WAY] : []),
     ...trial,
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
@@ -70,6 +71,8 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...(isOver(state) ? defaultLines(plan, styles) : []),
   ];
 }
+
+const ON_THEIR_WAY = 'A key on its way may be on the target already. It counts when the run has finished its steps.';
 
 const NAMED_UNUSABLE = 5;
 const NAMED_LASTING = 3;
@@ -161,7 +164,7 @@ function escrowText(finished: number, plan: RunResult['plan']): string {
   return copyStep === undefined ? copies : `${copies} on ${escapeControls(copyStep.device)}`;
 }
 
-export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>, styles: Styles): string {
+export function countsText({ counts, plan, onTheirWay = 0 }: Pick<RunResult, 'counts' | 'plan' | 'onTheirWay'>, styles: Styles): string {
   if (counts.total === 0 && plan.each.length === 0) return 'the steps of the playbook';
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;
@@ -173,7 +176,8 @@ export function countsText({ counts, plan }: Pick<RunResult, 'counts' | 'plan'>,
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);
   if (counts.failed > 0) parts.push(styles.red(`${count(counts.failed)} failed`));
   if (counts.needsAttention > 0) parts.push(styles.red(`${count(counts.needsAttention)} need attention`));
-  if (counts.pending > 0) parts.push(styles.yellow(`${count(counts.pending)} to do`));
+  if (onTheirWay > 0) parts.push(styles.yellow(`${count(onTheirWay)} on ${onTheirWay === 1 ? 'its' : 'their'} way`));
+  if (counts.pending > onTheirWay) parts.push(styles.yellow(`${count(counts.pending - onTheirWay)} to do`));
   return parts.join(', ');
 }
 

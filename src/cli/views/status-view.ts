@@ -151,7 +151,7 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
       : [`  last sign of life: ${time(last.lostAt)}`]),
     counts.total === 0
       ? `  ${countsText({ counts, plan }, styles)}`
-      : `  ${quantity(counts.total, nounOf(plan))}: ${countsText({ counts, plan }, styles)}`,
+      : `  ${quantity(counts.total, nounOf(plan))}: ${countsText(record, styles)}`,
     ...(skipped.length === 0 ? [] : [`  skipped: ${skipped.join(', ')}`]),
     ...(verified === undefined ? [] : [`  ${verifiedText(verified, nounOf(plan), styles)}`]),
     `  operator: ${escapeControls(starter?.operator ?? 'not recorded')}, host: ${escapeControls(starter?.host ?? 'not recorded')}`,
@@ -188,7 +188,7 @@ function machineLines(record: RunRecord, styles: Styles, isCalm: boolean): strin
   ];
 }
 
-function verifiedText(
+export function verifiedText(
   { at, same, different, notCompared, replaced = 0 }: RecordedVerification,
   noun: 'key' | 'file' | 'object',
   styles: Styles,

@@ -188,6 +188,7 @@ function entryQuery(filter: EntryFilter): string {
     source = 'entries INDEXED BY entries_of_run';
     conditions.push('item < 0');
   }
+  if (filter.isPending) conditions.push(`(SELECT state FROM states WHERE idx = item) = ${STATE_CODES.pending}`);
   if (kinds !== undefined) conditions.push(`kind IN (${kinds.map((kind) => KIND_CODES[kind]).join()})`);
   if (scopes !== undefined) conditions.push(`scope IN (${scopes.map((scope) => SCOPE_CODES[scope]).join()})`);
   if (steps !== undefined) conditions.push(`(${steps.map(() => 'instr(payload, ?) > 0').join(' OR ')})`);

@@ -41,6 +41,13 @@ export function finalSentences(head: PlanHead): readonly string[] {
   ];
 }
 
+/** True if a step of the plan is final or destroys something, apart from the run's own temporary objects. */
+export function removesAnything({ prepare, each, afterEach = [], finally: last }: PlanHead): boolean {
+  return [...prepare, ...each, ...afterEach, ...last].some(
+    ({ effect, pointOfNoReturn, deletes }) => (pointOfNoReturn || effect === 'destroy') && deletes !== 'temporary',
+  );
+}
+
 /** Like `finalSentences`, for the stages of a migration. A sentence that several stages share counts all their keys. */
 export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string[] {
   const working = heads.filter(({ summary }) => summary.move > 0);

@@ -15,7 +15,7 @@ export async function runsIn(home: string): Promise<readonly string[]> {
 }
 
 /** The name of the newest run, for people who do not want to type its id. */
-const LATEST = 'latest';
+export const LATEST = 'latest';
 
 /**
  * Finds the run that the operator means. `name` can be an id, the beginning of an id, or `latest`, which is also the

@@ -1,6 +1,6 @@
 /** Sorts the playbooks of the package by the job that they do. */
 import { fileURLToPath } from 'node:url';
-import { SERIES, SHIPPED, USUAL } from '../../playbook/shipped.ts';
+import { LISTED_FIRST, SERIES, SHIPPED, type ShippedName, USUAL } from '../../playbook/shipped.ts';
 import { fieldOf, textOf } from '../../playbook/source-tree.ts';
 import { packagedPlaybook, packagedPlaybooks } from '../package-files.ts';
 import { treeOf } from './read-devices.ts';
@@ -14,7 +14,8 @@ export interface ListedPlaybook {
 /** Reads only the titles, so no adapter is loaded. Files that somebody has added to the package come last. */
 export function playbooksByJob(): readonly ListedPlaybook[] {
   const present = packagedPlaybooks().toSorted();
-  const shipped = Object.entries(SHIPPED).flatMap(([name, { job }]) => (present.includes(name) ? { name, job } : []));
+  const names = new Set([...LISTED_FIRST, ...(Object.keys(SHIPPED) as ShippedName[])]);
+  const shipped = [...names].flatMap((name) => (present.includes(name) ? { name, job: SHIPPED[name].job } : []));
   const added = present.filter((name) => !Object.hasOwn(SHIPPED, name)).map((name) => ({ name, job: 'other' }));
   return [...shipped, ...added].map((playbook) => ({
     ...playbook,

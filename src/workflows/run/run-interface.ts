@@ -51,6 +51,8 @@ export interface RunResult extends Partial<LastingFacts> {
   readonly state: RunState;
   readonly counts: Counts;
   readonly skippedBy: SkippedBy;
+  /** Only for a run that can be resumed: the pending keys that may be on the target already. */
+  readonly onTheirWay?: number | undefined;
   /** The first keys that the run left out although its playbook asks for all keys. */
   readonly missed?: readonly StoredItem[];
   /** The names of the keys that got their material, and still lack the material of another generation. */

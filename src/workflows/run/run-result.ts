@@ -3,6 +3,7 @@
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { NOT_USABLE_YET } from '../../keys/generation.ts';
 import { shownName } from '../../keys/key-record.ts';
+import { countOnTheirWay } from '../../ledger/begun-items.ts';
 import { type LastingFacts, lastingFactsOf } from '../../ledger/lasting-facts.ts';
 import { missedCount, missedKeys, unrenewedKeys } from '../../plan/selection/missed-keys.ts';
 import { HELD } from '../../plan-model/causes.ts';
@@ -69,6 +70,11 @@ async function factsOf(
   return await lastingFactsOf({ plan, entries, items }, mayHaveUncompared);
 }
 
+function onTheirWayIn({ plan, journal }: RunContext, state: RunState): number | undefined {
+  if (!['paused', 'waiting', 'moving'].includes(state) || journal.counts().pending === 0) return undefined;
+  return countOnTheirWay({ plan, entries: (filter) => journal.entries(filter) });
+}
+
 export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<RunResult> {
   const { state, seconds, error } = outcome;
   // Without its journal, a run can be neither resumed nor cancelled.
@@ -81,6 +87,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     state,
     counts: run.journal.counts(),
     skippedBy: run.journal.skippedBy(),
+    onTheirWay: isLost ? undefined : onTheirWayIn(run, state),
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     unrenewed: await unrenewedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     unusable: await unusableKeys(run),
