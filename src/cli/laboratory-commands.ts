@@ -13,6 +13,7 @@ import { example, optionsOf, SAMPLE_PREFIX, type Shell, share, wholeNumber } fro
 const FILL_TYPES = [
   ...['aes-128', 'aes-192', 'aes-256', 'des3'],
   ...['rsa-2048', 'rsa-3072', 'rsa-4096', 'ec-p256', 'ec-p384', 'ec-p521'],
+  ...['hmac-256', 'hmac-384', 'hmac-512'],
 ] as const satisfies readonly FillRequest['type'][];
 const SHELLS = ['bash', 'zsh', 'fish'] as const;
 
@@ -169,17 +170,21 @@ function addSimulatorCommands(program: Command, shell: Shell): void {
     .argument('<DEVICE>', 'the name of a device in the devices file; its driver must be simulated')
     .requiredOption('--count <N>', 'number of keys', wholeNumber)
     .addOption(
-      new Option(
-        '--type <TYPE>',
-        'type of the keys; pairs get a certificate if the device can store it, which some simulated HSMs cannot',
-      )
+      new Option('--type <TYPE>', 'type of the keys; the number after hmac is the length in bits')
         .choices(FILL_TYPES)
         .default('aes-256'),
     )
     .option('--prefix <TEXT>', 'the text with which each label begins; keyferry adds a number', SAMPLE_PREFIX)
+    .option(
+      '--certificates',
+      'give each pair a self-signed certificate, or fail; without this option, pairs get one only on a PKCS#11 token, or with the setting certificate-storage',
+    )
     .option('--nonextractable-share <F>', 'share of non-exportable keys, from 0 to 1', share, 0)
     .addHelpText(
-      ...example('keyferry simulator fill classic --count 100 --prefix payments- --nonextractable-share 0.2'),
+      ...example(
+        'keyferry simulator fill classic --count 100 --prefix payments- --nonextractable-share 0.2',
+        'keyferry simulator fill classic --count 2 --prefix web- --type rsa-2048 --certificates',
+      ),
     )
     .action(loading(shell, async () => (await import('./commands/simulator-fill.ts')).simulatorFill));
   simulator

@@ -56,7 +56,7 @@ const SHEET = ['--sheet <NAME>', 'the sheet that has the list, if --keys names a
 export const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
 const WAVE = [
   '--wave <NAME>',
-  'work only on the keys that have this name in the column wave of the list of keys',
+  'work only on the keys that have this name in the column "wave" of the list of keys',
 ] as const;
 const ALL_NOTES = [
   '--verbose',
@@ -257,7 +257,14 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .argument('[NAME]', 'the playbook to show; a file or a pipe gets only its YAML')
     .option('--all', 'list all playbooks; a terminal otherwise gets only the main ones', false)
-    .addHelpText(...example('keyferry playbooks', 'keyferry playbooks classic-to-cloudhsm', 'keyferry playbooks to-hsm > mine.yaml', 'keyferry help unwrap-key'))
+    .addHelpText(
+      ...example(
+        'keyferry playbooks',
+        'keyferry playbooks hsm-backup',
+        'keyferry playbooks to-hsm > mine.yaml',
+        'keyferry help unwrap-key',
+      ),
+    )
     .action(loading(shell, async () => (await import('./commands/playbooks.ts')).playbooks));
   program
     .command('validate')
@@ -284,7 +291,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
         .default('mermaid'),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier picture')
-    .addHelpText(...example('keyferry graph classic-to-cloudhsm', 'keyferry graph --run latest --format html --out run.html'))
+    .addHelpText(...example('keyferry graph to-hsm', 'keyferry graph --run latest --format html --out run.html'))
     .action(
       execute(shell, async (command, playbook: string | undefined) => {
         const options = { ...optionsOf<GraphOptions>(command), hasFormat: isTyped(command, 'format') };

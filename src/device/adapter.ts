@@ -474,10 +474,12 @@ export type CryptResult = Readonly<Record<'iv' | 'data', Uint8Array>>;
 
 export interface FillRequest {
   readonly count: number;
-  readonly type: 'aes-128' | 'aes-192' | 'aes-256' | 'des3' | PairType;
+  readonly type: 'aes-128' | 'aes-192' | 'aes-256' | 'des3' | 'hmac-256' | 'hmac-384' | 'hmac-512' | PairType;
   readonly prefix: string;
   /** From 0 to 1: the share of non-exportable keys. */
   readonly nonextractableShare: number;
+  /** True: each pair must get a certificate, or the request fails. Absent: the device decides. */
+  readonly certificates?: true | undefined;
 }
 
 /** Key pairs that a simulated device can generate as samples. */

@@ -47,7 +47,7 @@ export function adviceFor(
   if (ledger.isDataKey(file)) return migrating;
   const old = [...devices.values()].find(({ description }) => description.serial === key.serial);
   if (old !== undefined && old.description.capabilities.ciphers === undefined)
-    return `if it holds a data key, run rewrap-data-keys and commit-data, or list it under deks; otherwise convert it with its application, and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
+    return `if it holds a data key, run rewrap-data-keys and commit-data, or list it under "deks"; otherwise convert it with its application, and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
   return file.isSeen ? `run reencrypt-data and commit-data, or ${OFF_THE_LIST}` : migrating;
 }
 

@@ -72,6 +72,9 @@ export class GroundsCounter {
 
 export const hasGrounds = (grounds: Grounds): boolean => Object.values(grounds).some((value) => value !== 0);
 
+export const NO_APPLICATION_TRIED = 'keyferry has tried no application.';
+export const WHAT_A_STATEMENT_IS = 'A statement is what a person has written down. keyferry cannot check it.';
+
 /** Returns the sentences that stand below "can go". Records of releases before 0.4.1 have no grounds. */
 export function groundsInWords(grounds: Grounds | undefined): readonly string[] {
   if (grounds === undefined) return [];
@@ -87,7 +90,7 @@ export function groundsInWords(grounds: Grounds | undefined): readonly string[] 
   ];
   const list = parts.length > 1 ? `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}` : parts.join();
   return [
-    `${list && `This rests on ${list}. `}keyferry has tried no application.`,
+    `${list && `This rests on ${list}. `}${NO_APPLICATION_TRIED}`,
     ...(grounds.takenUses ?? []).map(takenSentence),
     ...(grounds.renamedKeys === undefined ? [] : [renamedSentence(grounds.renamedKeys)]),
   ];

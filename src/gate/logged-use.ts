@@ -7,7 +7,7 @@ import { type RecordedUse, type UsageRecord, usesSinceStep2 } from '../ledger/us
 import { type Answer, met, type Open, open } from './answers.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 
-const NEW_STATEMENT = 'write a new statement into the input unused';
+const NEW_STATEMENT = 'write a new statement into the input "unused"';
 const STEP_2 = 'take step 2 of the retirement again, which starts a new waiting time';
 const MISSING = 'the record of what the audit log has shown since step 2 is missing, so it may have been used';
 

@@ -8,7 +8,7 @@ import { isRotatedAway } from './rotated-successor.ts';
 
 export async function whyNoNewSuccessor(context: GateContext, record: KeyRecord): Promise<string | null> {
   if (await lacksPrivateKey(context, record))
-    return 'its device has only its public key; import that with the tool of the new device, and list the key under leave';
+    return 'its device has only its public key; import that with the tool of the new device, and list the key under "leave"';
   const successor = context.ledger.find(record)?.successor;
   const holder = successor && context.indexes.get(successor.locator.serial);
   if (successor === undefined || holder === undefined) return whySwitchedOff(context, record);

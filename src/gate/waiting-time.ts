@@ -57,6 +57,6 @@ function whyWorking(record: KeyRecord, entry: KeyEntry | undefined): string {
     return `can still ${usesIn(record.attributes).join(', ')}; run stop-encrypting and stop-decrypting first`;
   if (entry?.objection?.finding === 'in-use') return entry.objection.reason;
   if (entry !== undefined && hasRemovedStatement(entry))
-    return 'the statement unused was removed from its migration, so it needs step 2 again';
+    return 'the statement "unused" was removed from its migration, so it needs step 2 again';
   return 'it cannot be switched off, and step 2 has not recorded that it is unused';
 }

@@ -37,6 +37,6 @@ export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }
       : 'its statement in the list of keys has changed since this run was planned';
   if (choices.statement === signed) return null;
   return choices.statement === undefined
-    ? `the statement elsewhere is no longer in ${own.file}`
-    : `the statement elsewhere in ${own.file} has changed since this run was planned`;
+    ? `the statement "elsewhere" is no longer in ${own.file}`
+    : `the statement "elsewhere" in ${own.file} has changed since this run was planned`;
 }

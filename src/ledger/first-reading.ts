@@ -68,7 +68,7 @@ export async function keysSince(
 async function keysMissingIn(path: string, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
   const damaged = (how: string): KeyferryError =>
     new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'Make sure that the statement elsewhere is true for all keys, and write it again in other words.',
+      hint: 'Make sure that the statement "elsewhere" is true for all keys, and write it again in other words.',
     });
   const byName = new Map<string, KeyRecord[]>();
   for (const key of keys) {

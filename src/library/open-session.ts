@@ -102,7 +102,7 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     call(given, async (each, common) => {
       // All methods of a session share its state directory, so it cannot follow the file.
       const other = settings.home === undefined ? await otherHomeOf(file, places) : undefined;
-      if (other !== undefined) await each.caller.notice(secondHomeNotice(home, other, 'the setting home'));
+      if (other !== undefined) await each.caller.notice(secondHomeNotice(home, other, 'the setting "home"'));
       const options = {
         ...common,
         migration: file,

@@ -13,7 +13,7 @@ export async function requireEscrowDevice({ caller, migration, options }: Work):
   if (escrow === undefined) return;
   const refuse = (problem: string): KeyferryError =>
     new KeyferryError('usage', `${escrow} cannot be the escrow device, because ${problem}; nothing was done.`, {
-      hint: `Name another PKCS#11 device or a spare YubiHSM under escrow in ${migration.file}.`,
+      hint: `Name another PKCS#11 device or a spare YubiHSM under "escrow" in ${migration.file}.`,
     });
   const file = await readDevices(options);
   if (!isKind(namedDevice(file, escrow), 'key-target')) throw refuse('it is no HSM that unwraps keys');

@@ -353,7 +353,7 @@ function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): stri
 function macNote(keys: readonly KeyRecord[]): string | undefined {
   const macKeys = keys.filter(({ attributes: { sign, verify, decrypt } }) => (sign || verify) && !decrypt);
   if (macKeys.length === 0) return undefined;
-  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under leave.`;
+  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under "leave".`;
 }
 
 /**

@@ -94,7 +94,7 @@ async function withStatement(work: Retirement, playbook: Playbook, onlyStates: b
     throw new KeyferryError(
       'usage',
       `${file ?? name} has no step record-unused for the keys that cannot be switched off; nothing was done.`,
-      { hint: 'Copy that step and the input unused from the playbook of step 2 that comes with keyferry.' },
+      { hint: 'Copy that step and the input "unused" from the playbook of step 2 that comes with keyferry.' },
     );
   // The canary tests the switching off, which a device may refuse although no key needs it.
   const { canary: _canary, ...withoutCanary } = document as Fields;

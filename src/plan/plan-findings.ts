@@ -8,7 +8,7 @@ import { stepSentence, type Warning } from '../plan-model/causes.ts';
 import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { gateFindings } from './retirement/gate-findings.ts';
-import { uncomparedArrival } from './steps/comparisons.ts';
+import { confirmationAdvice, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { mayRun, previewArguments } from './steps/preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
@@ -153,7 +153,8 @@ function stepWarnings(playbook: Playbook, scope: Scope, exposesPlaintext: boolea
     }
   }
   if (uncomparedArrival(playbook, scope) !== undefined) {
-    warnings.push(`no step compares the arrived keys with their source; add ${COMPARISON} to each`);
+    const advice = confirmationAdvice(playbook) ?? `add ${COMPARISON} to each`;
+    warnings.push(`no step compares the arrived keys with their source; ${advice}`);
   }
   return warnings;
 }

@@ -81,9 +81,9 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
   )
     throw new KeyferryError(
       'input-invalid',
-      'Nobody has said what else is encrypted under these keys, such as backups and archives, and why nobody needs it any more. keyferry cannot see such data, so it needs this statement as the input elsewhere; nothing was done.',
+      'Nobody has said what else is encrypted under these keys, such as backups and archives, and why nobody needs it any more. keyferry cannot see such data, so it needs this statement as the input "elsewhere"; nothing was done.',
       {
-        hint: 'Say it in your own words with -i elsewhere=TEXT. For a migration, write it as elsewhere under inputs in migration.yaml, or in the column elsewhere of the list of keys.',
+        hint: 'Say it in your own words with -i elsewhere=TEXT. For a migration, write it as "elsewhere" under inputs in migration.yaml, or in the column "elsewhere" of the list of keys.',
       },
     );
   if (problems.length > 0) {
@@ -111,7 +111,7 @@ export function requireStatements(playbook: Playbook, inputs: Readonly<Record<st
     const text = inputs[name];
     const why = typeof text === 'string' && text !== '' ? whyNoStatement(text, name) : null;
     if (why === null) continue;
-    throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
+    throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
       hint: 'Write in your own words what is true, and who says so.',
     });
   }

@@ -1,7 +1,7 @@
 /** Answers the first questions of an auditor, at the top of the page of a whole migration. */
 import { quantity } from '../encoding/quantities.ts';
 import { compareNames, namesAndMore } from '../encoding/wording.ts';
-import { groundsInWords } from '../gate/grounds.ts';
+import { groundsInWords, NO_APPLICATION_TRIED, WHAT_A_STATEMENT_IS } from '../gate/grounds.ts';
 import { EXPOSED, FOR_PEOPLE } from '../plan-model/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../standing/exposures.ts';
 import { overridesOf, type RunRecord } from '../standing/run-record.ts';
@@ -42,7 +42,12 @@ function checkSentences({ device, check, laterRuns, isEdited, destructions = [] 
   if (isEdited) sentences.push(editedSentence(device));
   if (simulated.length > 0)
     sentences.push(`The check of ${device} has read simulated devices: ${simulated.join(', ')}.`);
-  return [...sentences, ...destructions];
+  const all = [...sentences, ...destructions];
+  const lines = all.map((line) => line.replace(NO_APPLICATION_TRIED, '').replace('  ', ' ').trim()).filter(Boolean);
+  // The check and each destruction have this limit among their grounds.
+  if (all.some((line) => line.includes(NO_APPLICATION_TRIED))) lines.push(NO_APPLICATION_TRIED);
+  if (open === 0 && check.grounds?.statements) lines.push(WHAT_A_STATEMENT_IS);
+  return [...new Set(lines)];
 }
 
 /** Returns the sentences below the heading of a verdict, so that other parts of the page need not repeat them. */
@@ -65,7 +70,7 @@ function verdictBoxes(verdicts: readonly DeviceVerdict[]): Content {
       notes.length === 0
         ? ''
         : html`<p><strong>Before ${verdict.device} goes, consider this:</strong></p>${bullets(notes)}`;
-    return html`<div class="${styleOf(verdict)}"><p><b>${headingOf(verdict)}</b></p><p>${checkSentences(verdict).join(' ')}</p>${limits}</div>`;
+    return html`<div class="${styleOf(verdict)}"><p><b>${headingOf(verdict)}</b></p>${bullets(checkSentences(verdict))}${limits}</div>`;
   });
 }
 

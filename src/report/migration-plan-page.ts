@@ -229,6 +229,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   const hidden = lines.length - PRINTED_KEYS;
   const asks = (head.asks ?? []).map((text) => html`<li>${text}</li>`);
   const sections: readonly (readonly [string, Content])[] = [
+    ['What is blocked', blocks.length === 0 ? '' : html`<div class="attention">${bullets(blocks)}</div>`],
     ['What will happen', whatHappens(plan, working)],
     ['The waves', waves ?? ''],
     ['Devices and duration', devicesAndDuration(plan, working)],
@@ -242,7 +243,6 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
     ['What the whole migration will ask for', asks.length === 0 ? '' : html`<ol>${asks}</ol>`],
-    ['What is blocked', blocks.length === 0 ? '' : html`<div class="attention">${bullets(blocks)}</div>`],
     [`What stays behind on ${head.from}`, bullets(whatStays(plan, lines), 'This plan leaves out no object.')],
     [
       'Signatures',

@@ -16,7 +16,8 @@ export function openWorkJson(tasks: readonly Task[], migration: FollowedMigratio
     objects: task.objects.slice(0, NAMED_OBJECTS).map(({ label }) => label),
     text: wordsOf(task, migration),
     // Nobody should paste a statement without having read what it is about.
-    ...(!task.isDue && task.edit.every(({ isChoice }) => isChoice) && { brief: BRIEF[task.kind] }),
+    ...(!task.isDue &&
+      task.edit.every(({ isChoice, name }) => isChoice && name !== 'elsewhere') && { brief: BRIEF[task.kind] }),
     command: task.command === null ? null : `keyferry ${task.command}`,
   }));
   return { openWork, edit: blockOf(tasks, migration) };

@@ -24,7 +24,17 @@ import { simulatedNote } from './html.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { html, type Markup } from './markup.ts';
 import { listed } from './migration-plan-lines.ts';
-import { attention, facts, type KeyRow, labelOf, pageLines, signatureLines, table, withoutOwnName } from './page.ts';
+import {
+  attention,
+  bullets,
+  facts,
+  type KeyRow,
+  labelOf,
+  pageLines,
+  signatureLines,
+  table,
+  withoutOwnName,
+} from './page.ts';
 
 /**
  * The page prints at most this many keys that simply move, and as many that are already there. The full list is only on
@@ -145,7 +155,6 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
           `${keys(skip, nounOf(head))} will not be ${verbsOf(head).not}, and ${skip === 1 ? 'stays as it is' : 'stay as they are'}.`,
         ]),
     ...unusedFileNotes(head.playbookFile).map((note) => `${note}.`),
-    ...head.blocks.map((reason) => `The plan is blocked: ${reason}.`),
     ...(head.exposesPlaintext
       ? [
           isForPeople(head)
@@ -154,6 +163,8 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
         ]
       : []),
   ];
+  const blocks = head.blocks.map((reason) => `The plan is blocked: ${reason}.`);
+  const isBlocked = blocks.length + summary.block > 0;
   const blocked =
     summary.block === 0
       ? ''
@@ -171,7 +182,10 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
       count: summary[action],
     })),
     sections: [
-      ['What needs attention', attention(problems, notes, keysWith(plan, 'block'))],
+      ['What is blocked', isBlocked ? attention(blocks, [], keysWith(plan, 'block')) : ''],
+      // "Nothing." would contradict the section above.
+      ['What needs attention', isBlocked && problems.length === 0 ? '' : attention(problems, notes)],
+      ['Notes', isBlocked && problems.length === 0 && notes.length > 0 ? bullets(notes) : ''],
       [`${things} that ${will}`, keysWith(plan, 'move') || html`<p>None.</p>`],
       [`${things} that stay`, keysWith(plan, 'skip')],
       [`${things} that are already there`, keysWith(plan, 'duplicate')],

@@ -71,7 +71,10 @@ export function overviewOf(runs: KnownRuns): Overview {
     days,
   );
   // A later run may have finished such keys.
-  const onTheirWay = Math.min(counts.toDo, runs.records.reduce((sum, record) => sum + (record.onTheirWay ?? 0), 0));
+  const onTheirWay = Math.min(
+    counts.toDo,
+    runs.records.reduce((sum, record) => sum + (record.onTheirWay ?? 0), 0),
+  );
   const simulated = [
     ...runs.records.flatMap(({ devices }) =>
       devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
@@ -84,9 +87,10 @@ export function overviewOf(runs: KnownRuns): Overview {
     milestones: milestonesOf(places, runs.ledger),
     assurances: assurancesOf(places, runs.ledger),
     sentence:
-      [...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay), ...fileSentences(runs.ledger)].join(
-        ' ',
-      ) || 'No run has moved a key yet.',
+      [
+        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
+        ...fileSentences(runs.ledger),
+      ].join(' ') || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
     concerns,
     next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,

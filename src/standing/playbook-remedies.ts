@@ -49,7 +49,7 @@ export const PLAYBOOK_REMEDIES: readonly Row[] = [
   { task: 'data', fits: (key, ledger) => filesAt('ready', [key], ledger).length > 0, remedy: commitFiles },
   { task: 'data', fits: lacksList, remedy: convertFiles },
   { task: 'data', remedy: stateNothingElse },
-  { task: 'format', remedy: () => ({ way: 'When no such data is left, say so with the input elsewhere.' }) },
+  { task: 'format', remedy: () => ({ way: 'When no such data is left, say so with the input "elsewhere".' }) },
   { task: 'trust', remedy: () => ({ way: 'When nobody needs them any more, say so with -i trust=…' }) },
   { task: 'move', fits: ({ place }) => place === 'toDo', remedy: survey('No run has processed', 'last') },
   { task: 'move', remedy: survey('Only a backup has a copy of', 'last') },
@@ -100,7 +100,7 @@ function replace({ route, keys: all }: Group): PlaybookRemedy {
 function storeCertificates({ route: { target } }: Group): PlaybookRemedy {
   const device = target === undefined || target.name === 'target' ? '' : ` --device target=${target.name}`;
   return {
-    way: 'Have the CSRs signed, and put the certificates into the folder certificates.',
+    way: 'Have the CSRs signed, and put the certificates into the folder "certificates".',
     command: `run store-certificates${device}${inputOf('files', 'certificates/*.pem')}`,
     turn: 'compared',
   };

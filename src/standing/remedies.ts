@@ -31,7 +31,13 @@ export function migrateCommand({ wave, planFile }: Invocation): string {
 export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {
   // The file can have only one line for allow_lost, so each task offers the same one.
   const losses = tasks.flatMap(({ kind, values }) => (kind === 'uses' || kind === 'lost-restrictions' ? values : []));
-  return tasks.map((task) => ({ ...task, edit: additionsFor(task, migration, losses), ...commandFor(task, how) }));
+  const edits = tasks.map((task) => additionsFor(task, migration, losses));
+  // While the manifest is commented out, an active statement would release keys that its files still need.
+  const offersManifest = edits.flat().some(({ name }) => name === 'data' || name === 'deks');
+  return tasks.map((task, at) => {
+    const edit = (edits[at] ?? []).map((line) => (line === ELSEWHERE && offersManifest ? CHOSEN_ELSEWHERE : line));
+    return { ...task, edit, ...commandFor(task, how) };
+  });
 }
 
 function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
@@ -51,6 +57,8 @@ function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 
 const USUAL_HASHES = ['sha256', 'sha384', 'sha512'];
 
 const ELSEWHERE: Addition = { section: 'inputs', name: 'elsewhere', value: '"nothing else, says NAME"' };
+
+const CHOSEN_ELSEWHERE: Addition = { ...ELSEWHERE, isChoice: true, comment: 'only if no unlisted data needs them' };
 
 /** A statement is offered only for keys that have arrived, because it cannot be true before. */
 function additionsFor(task: Task, migration: FollowedMigration, losses: readonly string[]): readonly Addition[] {

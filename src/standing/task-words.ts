@@ -1,4 +1,7 @@
-/** Puts a task into words. All screens, pages and documents use these sentences. */
+/**
+ * Puts a task into words. All screens, pages and documents use these sentences. The name of a device or a folder
+ * stands in quotation marks. So does the name of an input, field or column that is an ordinary word.
+ */
 
 import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
@@ -43,11 +46,11 @@ export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { re
     case 'data':
       return `Data may still need ${oldKeys(task)}.`;
     case 'format':
-      return `Data may still need ${which(task, task.isDue ? 'moved key' : 'key')}, because ${to.name} cannot decrypt all that ${from.name} can.`;
+      return `Data may still need ${which(task, task.isDue ? 'moved key' : 'key')}, because "${to.name}" cannot decrypt all that "${from.name}" can.`;
     case 'trust':
       return `Verifiers may still need signatures of ${oldKeys(task)}.`;
     default:
-      return `${from.name} is still needed for ${which(task, task.kind === 'decision' ? 'object' : 'key')}.`;
+      return `"${from.name}" is still needed for ${which(task, task.kind === 'decision' ? 'object' : 'key')}.`;
   }
 }
 
@@ -63,60 +66,62 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   hash: (task) =>
     `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
   'lost-certificates': (task, migration) =>
-    `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in ${here(migration.choices.certificates)} instead, set without_certificates.`,
+    `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
   'lost-restrictions': (task, migration) =>
     `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
-  'other-hash': (task, { to }) => `On ${to.name}, the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
+  'other-hash': (task, { to }) =>
+    `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'not-prepared-key': (task, { to }) =>
-    `On ${to.name}, the KMS key of ${which(task, 'key')} is not the one under kms-key.`,
-  'other-usage': (task, { to }) => `On ${to.name}, the usage of ${which(task, 'key')} is not the one under kms-usage.`,
+    `On "${to.name}", the KMS key of ${which(task, 'key')} is not the one under kms-key.`,
+  'other-usage': (task, { to }) =>
+    `On "${to.name}", the usage of ${which(task, 'key')} is not the one under kms-usage.`,
   'guessed-hash': (task, { to }) =>
-    `The hash of ${which(task, 'HMAC key')} on ${to.name} is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
+    `The hash of ${which(task, 'HMAC key')} on "${to.name}" is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
   uses: lostUses,
   signatures: () => '',
   rollover: (task, { to, choices }) =>
-    `The column adopt-successor of ${here(choices.keys ?? '')} names new keys for ${which(task, 'key')}. When the applications have generated them on ${to.name}, migrate adopts them.`,
-  move: (task, { to }) => `migrate must still bring ${which(task, 'object')} to ${to.name}.`,
+    `The column adopt-successor of ${here(choices.keys ?? '')} names new keys for ${which(task, 'key')}. When the applications have generated them on "${to.name}", migrate adopts them.`,
+  move: (task, { to }) => `migrate must still bring ${which(task, 'object')} to "${to.name}".`,
   plaintext: (task) =>
     `Give --allow-plaintext, because ${amountOf(task)} must pass through this computer in plaintext.`,
   escrow: (task, { choices }) =>
-    `${choices.escrow} has no exportable copy of ${which(task, 'key')}. migrate makes such copies.`,
+    `"${choices.escrow}" has no exportable copy of ${which(task, 'key')}. migrate makes such copies.`,
   'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
   'unlisted-versions': (task, { from }) =>
-    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under leave.`,
+    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under "leave".`,
   simulated: (task, { from, to }) =>
-    `${from.name} is still needed for ${which(task, 'object')}, because ${to.name} is simulated. Only a real device can take the place of ${from.name}.`,
+    `"${from.name}" is still needed for ${which(task, 'object')}, because "${to.name}" is simulated. Only a real device can take the place of "${from.name}".`,
   decision: needInWords,
   certificates,
   'changed-certificates': (task) =>
     `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
   'file-cut-over': (task, { to }) =>
-    `When the applications change to ${to.name}, put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
+    `When the applications change to "${to.name}", put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
   data: oldData,
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
-    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on ${from.name}. When they have changed to ${to.name}, confirm that with --cut-over.`,
+    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
   compare: (task) => `No check has seen ${which(task, 'object')} since the last run or edit. migrate ends with one.`,
   unlisted,
   'not-retired': (task, { from }) =>
-    `${from.name} is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
+    `"${from.name}" is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
   'working-keys': workingKeys,
-  'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on ${from.name}.`,
+  'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on "${from.name}".`,
   unused: (task, migration) =>
-    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input unused, which step 2 records.${refusedStatement(migration, 'unused')}`,
+    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input "unused", which step 2 records.${refusedStatement(migration, 'unused')}`,
   unidentified: (task, migration) =>
     `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
-    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input elsewhere.${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input "elsewhere".${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
   destruction: () =>
-    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement elsewhere.',
+    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect.',
 };
 
 /** The first plan names each later task in a few words. They follow "the migration will ask for". */
 export const BRIEF: Readonly<Partial<Record<string, string>>> = {
-  'escrow-device': 'a second HSM under escrow',
+  'escrow-device': 'a second HSM for spare copies under "escrow"',
   'guessed-hash': 'the hash of HMAC keys',
   uses: 'consent to lost uses',
   signatures: 'the signatures of approvers',
@@ -137,23 +142,23 @@ export function wordsOf(task: Task, migration: FollowedMigration): string {
 
 function closingOf({ kind }: Task, migration: FollowedMigration): string {
   if (kind === 'changed-certificates')
-    return `Put better ones into ${here(migration.choices.certificates)}, or accept the differences with allow_changed.`;
+    return `Put better ones into "${here(migration.choices.certificates)}", or accept the differences with allow_changed.`;
   return kind === 'decision' ? waysForDecision(migration) : '';
 }
 
 const versions = (task: Task, device: string): string =>
-  which(task, 'version').replace(' (', ` that only ${device} has (`);
+  which(task, 'version').replace(' (', ` that only "${device}" has (`);
 
 function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
   const backup = canSwitchOffKeys(from) ? ' A backup that another HSM has tried is enough too (hsm-backup).' : '';
-  return `Name a second HSM under escrow. It gets exportable copies of ${which(task, 'key')}, because ${to.name} may need their material again.${backup}`;
+  return `Name a second HSM under "escrow". Such an escrow device keeps spare, exportable copies of ${which(task, 'key')}, because "${to.name}" may need their material again.${backup}`;
 }
 
 function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
   const way = choices.isWithoutSwitchOff
-    ? `Before retire destroys ${them(task)}, a person must say in the input unused that no application uses ${them(task)}.`
+    ? `Before retire destroys ${them(task)}, a person must say in the input "unused" that no application uses ${them(task)}.`
     : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}.`;
-  return `keyferry cannot switch off ${which(task, 'key')} on ${from.name}, so ${NO_WARNING}. ${way}`;
+  return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
 }
 
 function lostUses(task: Task): string {
@@ -169,15 +174,15 @@ function certificates(task: Task, migration: FollowedMigration): string {
   const { choices } = migration;
   const folder = here(choices.requests);
   const order = task.hasNoRequests
-    ? `Have the public keys in ${folder} certified`
-    : `Have the CSRs in ${folder} signed`;
-  return `${needInWords(task, migration)} ${order}, and put the certificates into ${here(choices.certificates)}, in PEM or DER.`;
+    ? `Have the public keys in "${folder}" certified`
+    : `Have the CSRs in "${folder}" signed`;
+  return `${needInWords(task, migration)} ${order}, and put the certificates into "${here(choices.certificates)}", in PEM or DER.`;
 }
 
 function oldData(task: Task, migration: FollowedMigration): string {
   if (task.isAboutMacs) {
     const way =
-      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input elsewhere.';
+      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input "elsewhere".';
     return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
   }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
@@ -188,7 +193,7 @@ function oldData(task: Task, migration: FollowedMigration): string {
 function otherFormat(task: Task, migration: FollowedMigration): string {
   const ways = task.isDue
     ? waysForData(migration)
-    : 'A copy on an escrow device can. Without one, say in the input elsewhere that no such data exists.';
+    : 'A spare copy on a second HSM (an escrow device) can. Without one, say in the input "elsewhere" that no such data exists.';
   return `${needInWords(task, migration)} ${ways}`;
 }
 
@@ -197,22 +202,22 @@ function waysForData(migration: FollowedMigration): string {
   const column = `${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
-    return `If ${lists} all of it, say so in the input elsewhere.${column}`;
+    return `If ${lists} all of it, say so in the input "elsewhere".${column}`;
   }
   const listing = canReencryptFiles(from, to)
-    ? 'that data in a manifest (the field data)'
-    : 'its data keys (DEKs) in a manifest (the field deks)';
-  return `List ${listing}. Then say in the input elsewhere that there is no other data.${column}`;
+    ? 'that data in a manifest (the field "data")'
+    : 'its data keys (DEKs) in a manifest (the field "deks")';
+  return `List ${listing}. Then say in the input "elsewhere" that there is no other data.${column}`;
 }
 
 function refusedStatement({ choices: { inputs } }: FollowedMigration, input = 'elsewhere'): string {
   const text = inputs[input];
   const why = text ? whyNoStatement(text, input) : null;
-  return why === null ? '' : ` The present text under ${input} does not count, because ${why}.`;
+  return why === null ? '' : ` The present text under "${input}" does not count, because ${why}.`;
 }
 
 const columnFor = (column: string, { choices }: FollowedMigration): string =>
-  choices.keys === undefined ? '' : ` For single keys, use the column ${column} of ${here(choices.keys)}.`;
+  choices.keys === undefined ? '' : ` For single keys, use the column "${column}" of ${here(choices.keys)}.`;
 
 function trust(task: Task, migration: FollowedMigration): string {
   const isNamed = task.objects.some(({ name }) => migration.choices.trustIn(name).length > 0);
@@ -223,16 +228,16 @@ function trust(task: Task, migration: FollowedMigration): string {
     task.count > NAMED_OBJECTS && task.edit.length > 0
       ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
       : '';
-  return `${needInWords(task, migration)} When nobody needs them any more, say so for each key under trust.${columnFor('trust-statement', migration)}${stale}${limit}`;
+  return `${needInWords(task, migration)} When nobody needs them any more, say so for each key under "trust".${columnFor('trust-statement', migration)}${stale}${limit}`;
 }
 
 const leaveList = ({ choices, file }: FollowedMigration): string =>
-  choices.leave === undefined ? `a list under leave in ${file}` : here(choices.leave);
+  choices.leave === undefined ? `a list under "leave" in ${file}` : here(choices.leave);
 
 const waysForDecision = (migration: FollowedMigration): string =>
   `To leave an object behind, give it a row in ${leaveList(migration)}. keyferry check has the reasons.`;
 
 function unlisted(task: Task, migration: FollowedMigration): string {
   const { from, choices } = migration;
-  return `${from.name} is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it a row in ${leaveList(migration)}.`;
+  return `"${from.name}" is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it a row in ${leaveList(migration)}.`;
 }

@@ -36,5 +36,5 @@ test('migrate says that a simulated target cannot take the place of a real keyst
   const k = Buffer.alloc(32, 'some key').toString('base64url');
   fixture.write('data.jwk', JSON.stringify({ kty: 'oct', alg: 'A256GCM', kid: 'data', k }));
   const { waitingFor } = await fixture.migrate(4, '--allow-plaintext');
-  expect(waitingFor).toEqual([{ what: 'decision', text: expect.stringContaining('because target is simulated.') }]);
+  expect(waitingFor).toEqual([{ what: 'decision', text: expect.stringContaining('because "target" is simulated.') }]);
 });

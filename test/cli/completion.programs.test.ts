@@ -46,7 +46,7 @@ describe('the bash completion', () => {
   });
 
   test('offers the choices of an option and of an argument', () => {
-    expect(offers('graph', '--format', '')).toEqual(['mermaid', 'svg', 'html', 'xstate']);
+    expect(offers('graph', '--format', '')).toEqual(['mermaid', 'svg', 'html', 'xstate', 'text']);
     expect(offers('report', '--format', '')).toEqual(['csv', 'json', 'html', 'mapping', 'env']);
     expect(offers('completion', '')).toEqual(['bash', 'zsh', 'fish']);
   });

@@ -25,7 +25,10 @@ const emptySpare = ({ dir }: MigrationFixture): void => rmSync(join(dir, 'simula
 test('a YubiHSM can go to KMS once a spare YubiHSM has the keys, which gives lost material back', async () => {
   const fixture = await oneKey('yubihsm', 'kms', 'yubihsm');
   const [wait, ...others] = (await fixture.migrate(4)).waitingFor;
-  expect([wait?.text, others]).toEqual([expect.stringMatching(/under escrow.*migration.yaml is: escrow: DEVICE/), []]);
+  expect([wait?.text, others]).toEqual([
+    expect.stringMatching(/under "escrow".*migration.yaml is: escrow: DEVICE/),
+    [],
+  ]);
   fixture.describe(ESCROW);
   expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });
   expect(work(await fixture.migrate(0))).toEqual({ escrow: 1 });

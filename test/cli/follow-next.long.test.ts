@@ -44,7 +44,9 @@ class Newcomer {
   paste(screen: string): void {
     const block = lastBlockOn(screen.slice(screen.lastIndexOf('Waiting:')));
     if (block === undefined) return;
-    const lines = block.lines.map((line) => line.replace('REASON', 'it is unused').replace('NAME', 'Anna'));
+    const lines = block.lines.map((line) =>
+      line.replace('REASON', 'it is unused').replace('NAME', 'Anna').replace('# elsewhere', 'elsewhere'),
+    );
     const file = readFileSync(join(this.fixture.dir, 'migration.yaml'), 'utf8');
     this.fixture.write('migration.yaml', pasted(file, { ...block, lines }));
   }
@@ -147,7 +149,7 @@ test('from a YubiHSM to KMS, with an escrow and a key that passes in plaintext',
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('plan')).stdout), (screen) => {
     expect(nextOf(screen)).not.toContain('retire');
-    if (screen.includes('under escrow'))
+    if (screen.includes('under "escrow"'))
       newcomer.edit('migration.yaml', '# escrow:', 'inputs: { wrapping_bits: 2048 }\nescrow:');
   });
   expect(followed).toEqual(['migrate --wave 1', 'migrate --wave 1', 'migrate --wave 2 --allow-plaintext']);

@@ -1,4 +1,5 @@
 /** Tests `playbooks`, `help` for playbooks and actions, and the hints for unknown commands. */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { packagedPlaybooks } from '../../src/session/package-files.ts';
 import type { ListedPlaybook } from '../../src/session/project/playbook-jobs.ts';
@@ -7,7 +8,7 @@ import { keyferry } from '../support/cli/cli-in-process.ts';
 const widest = (text: string): number =>
   Math.max(...text.split('\n').map((line) => (line.startsWith('File: ') ? 0 : line.length)));
 
-test('every shipped playbook has a job and a title, and those for any source come first', async () => {
+test('every shipped playbook has a job and a title, and the two usual moves come first', async () => {
   const listed = (await keyferry(['playbooks', '--json'])).json.playbooks as ListedPlaybook[];
   expect(listed.map(({ name }) => name).sort()).toEqual([...packagedPlaybooks()].sort());
   expect(listed.filter(({ job, title }) => job === 'other' || title === '')).toEqual([]);
@@ -19,12 +20,17 @@ test('every shipped playbook has a job and a title, and those for any source com
     'hand over',
     'administer',
   ]);
-  expect(listed.slice(0, 2).map(({ name }) => name)).toEqual(['to-hsm', 'to-kms']);
+  expect(listed.slice(0, 4).map(({ name }) => name)).toEqual([
+    'classic-to-cloudhsm',
+    'yubihsm-to-kms',
+    'to-hsm',
+    'to-kms',
+  ]);
   const { stdout } = await keyferry(['playbooks'], 80);
-  expect(stdout).toMatch(/^Move\n {2}to-hsm +Move keys/);
+  expect(stdout).toMatch(/^Move\n {2}classic-to-cloudhsm +Move/);
   expect(widest(stdout)).toBeLessThanOrEqual(80);
   const names = (text: string): string[] => text.match(/(?<=^ {2})[a-z][a-z\d…-]+(?= {2})/gm) ?? [];
-  expect(names(stdout)).toHaveLength(13);
+  expect(names(stdout)).toHaveLength(15);
   expect(names(stdout)).toEqual(expect.arrayContaining(['hsm-backup', 'handover-…', 'retire-keys-…']));
   for (const whole of [await keyferry(['playbooks', '--all'], 80), await keyferry(['playbooks'])])
     expect(names(whole.stdout)).toEqual(listed.map(({ name }) => name));
@@ -51,9 +57,24 @@ test.each([
   ['to-hsm', 'keyferry plan to-hsm'],
   ['zzzzzz', 'keyferry playbooks'],
   ['help unwrap-kye', 'Did you mean unwrap-key?'],
+  ['playbooks yubihsm-to-ksm', 'Did you mean yubihsm-to-kms?'],
+  ['playbooks retire-keys-…', 'retire-keys-1-stop-encrypting or retire-keys-2'],
+  ['playbooks zzzzzz', 'keyferry playbooks --all'],
   ['help zzzzzz', 'keyferry playbooks'],
 ])('keyferry %s says what to do', async (line, hint) => {
   const { code, stdout, stderr } = await keyferry(line.split(' '));
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
   expect(stderr).toContain(hint);
+});
+
+test('playbooks NAME gives a pipe only the YAML, and --json has it too', async () => {
+  const { json } = await keyferry(['playbooks', 'to-hsm.yaml', '--json']);
+  const yaml = readFileSync(String(json.file), 'utf8');
+  expect(json).toMatchObject({ name: 'to-hsm', job: 'move', yaml });
+  expect((await keyferry(['playbooks', 'to-hsm'])).stdout).toBe(yaml);
+});
+
+test.each(['status', 'overview', 'verify', 'check', 'report'])('the help has the question of %s', async (command) => {
+  const [, question] = RegExp(`^(.+\\?) +keyferry ${command}$`, 'm').exec((await keyferry(['--help'])).stdout) ?? [];
+  expect((await keyferry(['help', command])).stdout).toContain(question);
 });

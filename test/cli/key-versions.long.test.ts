@@ -60,7 +60,7 @@ describe('into an HSM', () => {
     fixture.write('keys.csv', `label\n${row}\n`);
     const result = await fixture.migrate(4);
     expect([await fixture.labels('target'), waits(result)]).toEqual([[arrived], ['decision']]);
-    expect(result.waitingFor[0]?.text).toContain(`2 versions that only source has (${others})`);
+    expect(result.waitingFor[0]?.text).toContain(`2 versions that only "source" has (${others})`);
     const check = await fixture.keyferry('check');
     expect(check.code).toBe(5);
     for (const label of others.split(', ')) expect(check.stdout).toMatch(new RegExp(`^${label} `, 'm'));

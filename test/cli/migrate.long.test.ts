@@ -156,7 +156,7 @@ describe('a migration', () => {
     const plan = ['plan', 'retire-keys-1-stop-encrypting', '-i', 'prefix=key-'];
     expect((await fixture.keyferry(...plan)).stdout).toContain('target has no usable copy or successor');
     const { waitingFor } = await fixture.migrate(4);
-    expect(waitingFor.map(({ text }) => text).join()).toContain('target may need their material again');
+    expect(waitingFor.map(({ text }) => text).join()).toContain('"target" may need their material again');
     expect((await fixture.json<PlanDocument>(3, ...plan)).summary).toMatchObject({ block: 3, skip: 0 });
     await fixture.retire(4, 1);
     expect(await fixture.labels('source', 'key.encrypt')).toHaveLength(3);

@@ -21,7 +21,7 @@ test.each(['1-stop-encrypting', '2-stop-decrypting', '3-destroy'])(
   async (step) => {
     const refused = await cli('run', `retire-keys-${step}`, '-i', 'elsewhere=nothing, says NAME', '--yes', ...ROLES);
     expect(refused.code).toBe(2);
-    expect(refused.stderr).toContain('elsewhere is no statement, because it still has the placeholder "NAME"');
+    expect(refused.stderr).toContain('"elsewhere" is no statement, because it still has the placeholder "NAME"');
     expect(readdirSync(join(dir, '.keyferry/runs'))).toEqual([]);
   },
 );
@@ -57,7 +57,7 @@ each:
 `;
   writeFileSync(join(dir, 'own.yaml'), playbook);
   const refused = await cli('plan', 'own.yaml', '-i', 'prefix=payments-', '-i', 'why=<reason>');
-  expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('why is no statement')]);
+  expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('"why" is no statement')]);
   const planned = await cli('plan', 'own.yaml', '-i', 'prefix=TODO-', '-i', 'why=they are test keys');
   expect(planned.stdout).toContain('why: they are test keys');
 });

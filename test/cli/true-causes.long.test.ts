@@ -122,7 +122,7 @@ test('a mistyped name under trust is reported, and so is a wave in place of a pl
   fixture.write('keys.csv', 'label,wave\nsign-0001,pilot\n');
   fixture.describe(`keys: keys.csv\n${trusting('sign-001', 'sign-0001')}`);
   for (const command of ['migrate --dry-run', 'migrate --yes', 'check'])
-    expect(await screenOf(fixture, command)).toContain('No key on source matches sign-001 under trust');
+    expect(await screenOf(fixture, command)).toContain('No key on source matches sign-001 under "trust"');
   expect(await screenOf(fixture, 'migrate pilot')).toContain('keyferry migrate --wave pilot');
 });
 

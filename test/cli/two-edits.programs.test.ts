@@ -77,7 +77,8 @@ class Newcomer {
   }
 }
 
-const stated = (line: string): string => line.replace('REASON', 'it is unused').replace('NAME', 'Anna');
+const stated = (line: string): string =>
+  line.replace('REASON', 'it is unused').replace('NAME', 'Anna').replace('# elsewhere', 'elsewhere');
 
 test('from CloudHSM Classic to CloudHSM, with a file and two signing keys', async () => {
   const newcomer = new Newcomer();

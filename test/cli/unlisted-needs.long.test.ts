@@ -92,7 +92,7 @@ test('the plan of a destruction names the replaced keys that are newer than the 
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   const plan = async () => (await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--dry-run')).stdout;
-  expect(await plan()).toContain('1 key appeared after keyferry had first read the statement elsewhere: late-0001.');
+  expect(await plan()).toContain('1 key appeared after keyferry had first read the statement "elsewhere": late-0001.');
   fixture.describe('inputs: { elsewhere: "nothing, also under the new key, says Anna" }');
   expect(await plan()).not.toContain('appeared');
 });

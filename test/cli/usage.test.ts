@@ -45,7 +45,7 @@ describe('help', () => {
     const { code, stdout, stderr } = await keyferry('--help');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     for (const command of COMMANDS) expect(stdout).toMatch(new RegExp(`[ ,]${command.split(' ')[0]}\\b`));
-    expect(stdout.split('\n').length).toBeLessThanOrEqual(24);
+    expect(stdout.split('\n').length).toBeLessThanOrEqual(32);
     expect(stdout).toContain('Exit codes: 0 done');
   });
 

@@ -59,7 +59,7 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
   ],
   [
     'loses its statement',
-    'the statement elsewhere is no longer in migration.yaml',
+    'the statement "elsewhere" is no longer in migration.yaml',
     [FIRST, SECOND],
     (fixture) => fixture.describe(LISTS),
   ],
@@ -70,8 +70,8 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
     (fixture) => fixture.describe(`${LISTS}\ninputs: { elsewhere: "old tapes still need it, says Bert" }`),
   ],
   [
-    'may be in a list under leave that cannot be read',
-    'the list under leave cannot be read',
+    'may be in a list under "leave" that cannot be read',
+    'the list under "leave" cannot be read',
     [FIRST, SECOND],
     (fixture) => fixture.write('leave.csv', `${FIRST}\n`),
   ],

@@ -154,6 +154,7 @@ export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pa
   const lines = block.lines.map((line) =>
     line
       .replace('# without-switch-off', 'without-switch-off')
+      .replace('# elsewhere', 'elsewhere')
       .replace(/(?<=unused: )"the last application.*"/, `"${UNUSED}, and again at ${Date.now()}"`)
       .replace(/(?<=unused: )".*NAME"/, `"${UNUSED}"`)
       .replace(/(?<=elsewhere: )".*NAME.*"/, `"${STATEMENT}"`),

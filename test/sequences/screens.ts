@@ -120,9 +120,9 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (/without_certificates=true|with the input without_certificates/.test(screen))
     steps.push('edit input without_certificates true');
   if (screen.includes('rsa-oaep-sha256 into the column new-algorithm')) steps.push('edit algorithm add');
-  if (screen.includes('under escrow') && papers?.hasEscrow === false) steps.push('edit escrow add');
+  if (screen.includes('under "escrow"') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
-  if (screen.includes('under trust') && (papers?.hasTrust === false || screen.includes('in other words')))
+  if (screen.includes('under "trust"') && (papers?.hasTrust === false || screen.includes('in other words')))
     steps.push('edit trust add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   const isBetweenTokens = isToken(fixture.kindOf('source')) && isToken(fixture.kindOf('target'));

@@ -96,7 +96,7 @@ export async function dataKeyFile(
   const names = isEnvelopedData(beginning) ? await namesInMessage(run, path, key) : [];
   const encoding = encodingIn(args.encoding);
   if (isWhole && (encoding ?? 'raw') !== 'raw')
-    throw invalid(path, 'the ciphertext of a key service is read as it is, so leave the column encoding empty');
+    throw invalid(path, 'the ciphertext of a key service is read as it is, so leave the column "encoding" empty');
   let file = isWhole ? wholeFile(beginning, size) : readDataKeyFile(beginning, size, names, encoding);
   if (typeof file !== 'string' && encoding === undefined && fitsBothAlphabets(file) && args.manifest) {
     const manifest = String(args.manifest);
@@ -108,7 +108,7 @@ export async function dataKeyFile(
   return behindIv(file, iv);
 }
 
-const TWO_ALPHABETS = 'it can be base64 or base64url, and the other rows have both; fill in the column encoding';
+const TWO_ALPHABETS = 'it can be base64 or base64url, and the other rows have both; fill in the column "encoding"';
 
 /** A record knows the recipient also if its certificate is not on the device. */
 async function namesInMessage(run: KekRun, path: string, key: KeyRef): Promise<readonly Uint8Array[]> {

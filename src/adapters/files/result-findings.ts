@@ -38,7 +38,7 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
   const algorithm = String(args.algorithm ?? '');
   if (/^(rsa-|aes-kw)/.test(algorithm))
     return [
-      block(`${algorithm} encrypts data keys, so list the file under deks in the migration, or use rewrap-data-keys`),
+      block(`${algorithm} encrypts data keys, so list the file under "deks" in the migration, or use rewrap-data-keys`),
     ];
   if (!isCipher(algorithm)) return [block(unknownAlgorithm(algorithm, Object.keys(DATA_CIPHERS)))];
   const source = await versionUnder(path, oldKey, context);
@@ -62,7 +62,7 @@ const EDGE_BYTES = 64 * 1024;
 async function layoutProblem(path: string, size: number, iv: Uint8Array): Promise<string | null> {
   const head = beginningOf(path, EDGE_BYTES - 1);
   if (size >= LEAST_TEXT_BYTES && isPrintable(charactersOf(head)))
-    return `it is text, such as base64 or hex, and keyferry re-encrypts only raw bytes; list a data key under deks, or decode the file first, or ${BY_APPLICATION}`;
+    return `it is text, such as base64 or hex, and keyferry re-encrypts only raw bytes; list a data key under "deks", or decode the file first, or ${BY_APPLICATION}`;
   if (containsIv(head, iv, 1)) return IV_INSIDE;
   if (size <= EDGE_BYTES) return null;
   const file = await open(path);

@@ -27,7 +27,7 @@ export const SIGN_IN_ENDED: Meaning = credentials('the sign-in to AWS has expire
 const MFA_NEEDED = /requires multi-factor authentication/;
 const NO_MFA_CODE: Meaning = {
   ...credentials('the profile needs an MFA code, for which keyferry cannot ask'),
-  hint: 'Run: eval "$(aws configure export-credentials --profile NAME --format env)". Then try again without the setting profile and without AWS_PROFILE.',
+  hint: 'Run: eval "$(aws configure export-credentials --profile NAME --format env)". Then try again without the setting "profile" and without AWS_PROFILE.',
 };
 /** The names of the errors for a call above a request quota. */
 export const THROTTLING: readonly string[] = [
@@ -150,7 +150,7 @@ const NAMED: Readonly<Record<string, Meaning>> = {
     // The error of a stopped run repeats these words, but not the hint.
     words:
       'the key policy is malformed, or would lock its author out because the role or user that runs keyferry is not among its administrators',
-    hint: 'Add that role or user to the input administrators, or allow it kms:PutKeyPolicy in your own key policy. Check that each principal exists.',
+    hint: 'Add that role or user to the input "administrators", or allow it kms:PutKeyPolicy in your own key policy. Check that each principal exists.',
   },
   TagException: { code: 'argument-invalid', words: 'the tags are not valid' },
   UnsupportedOperationException: { code: 'capability-missing', words: 'this key, region or endpoint does not support' },
@@ -243,7 +243,8 @@ export function meaningOf(error: SdkError): Meaning | null {
   if (error.name === 'CredentialsProviderError' && MFA_NEEDED.test(error.message)) return NO_MFA_CODE;
   if (meaning !== undefined) return meaning;
   const { code } = error;
-  if (code === PROXY_FAILED) return { ...AWAY, words: error.message, hint: 'Check the proxy, and the setting proxy.' };
+  if (code === PROXY_FAILED)
+    return { ...AWAY, words: error.message, hint: 'Check the proxy, and the setting "proxy".' };
   if (typeof code === 'string' && Object.hasOwn(SYSTEM, code)) return SYSTEM[code] ?? null;
   if (error.$metadata?.httpStatusCode !== undefined) return NOT_IN_JSON.has(error.name) ? NO_KMS : UNHEARD_OF;
   if (typeof code !== 'string' || code.startsWith('ERR_INVALID_ARG')) return null;

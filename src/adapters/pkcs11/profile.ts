@@ -77,6 +77,8 @@ export interface Pkcs11Profile {
   readonly certificateAdvice?: string;
   /** The number of certificates that fit. Absent: no limit is known. */
   readonly certificateLimit?: number;
+  /** Only for simulators. True: sample pairs get a certificate only if the request asks for one. */
+  readonly hasBareSamples?: boolean;
   /** The longest label of a key. Absent: no limit is known. */
   readonly maxLabelBytes?: number;
   /** True if C_SetAttributeValue works. */

@@ -210,7 +210,7 @@ export class Api {
         `this node is a standby, and redirects to ${reply.redirect ?? 'no URL'}.`,
         {
           native,
-          hint: 'Set the address of the active node. If the redirect leads to a node of this Vault, you can add its URL to the setting nodes.',
+          hint: 'Set the address of the active node. If the redirect leads to a node of this Vault, you can add its URL to the setting "nodes".',
         },
       );
     if (isDeferred(reply))

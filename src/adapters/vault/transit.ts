@@ -115,17 +115,17 @@ export class Transit implements KeyStore<TransitKey> {
     const reply = await api.reply(call);
     if (errorText(reply).includes('preflight capability check'))
       throw api.fail('permission-missing', `there is no mount ${mount}, or the token has no right on it.`, {
-        hint: 'Check the setting mount, and the policies of the token.',
+        hint: 'Check the setting "mount", and the policies of the token.',
       });
     const { type, uuid, path } = api.dataOf<Readonly<Record<'type' | 'uuid' | 'path', string>>>(call, reply);
     if (type !== 'transit' || !`/${path}`.endsWith(`/${mount}/`))
       throw api.fail('devices-invalid', `${mount} is no mount of the transit engine.`, {
-        hint: 'Correct the setting mount.',
+        hint: 'Correct the setting "mount".',
       });
     // Vault Community ignores the header, and would import the keys into the root namespace.
     if (api.namespace !== undefined && (await api.reply(call, `keyferry-${randomUUID()}`)).status === 200)
       throw api.fail('devices-invalid', `this server has no namespaces, and would ignore ${api.namespace}.`, {
-        hint: 'Remove the setting namespace and the variable VAULT_NAMESPACE.',
+        hint: 'Remove the setting "namespace" and the variable VAULT_NAMESPACE.',
       });
     return uuid;
   }

@@ -33,7 +33,7 @@ export function transportTo({ device, url: address, nodes, tls, proxy, userAgent
 
   /** Returns undefined if the request may have arrived. */
   function hintIfUnsent(url: URL, error: NodeJS.ErrnoException, socket: unknown): string | undefined {
-    if (error.code === PROXY_FAILED) return 'Check the proxy, and the setting proxy or VAULT_PROXY_ADDR.';
+    if (error.code === PROXY_FAILED) return 'Check the proxy, and the setting "proxy" or VAULT_PROXY_ADDR.';
     if (socket instanceof TLSSocket && socket.authorizationError) return tls.hintFor(error.code);
     if (error.code?.startsWith('ERR_SSL_') || error.code === 'EPROTO')
       return 'Check that the server uses TLS, and whether it needs client-cert and client-key.';

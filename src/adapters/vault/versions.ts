@@ -65,7 +65,7 @@ async function oldestToMove(open: Open, ref: KeyRef): Promise<TransitKey> {
 const action = actionsIn<Transit>();
 
 const PUBLIC_ONLY =
-  'Vault has only its public key, which keyferry does not move; import that with the program vault, and list the key under leave';
+  'Vault has only its public key, which keyferry does not move; import that with the program vault, and list the key under "leave"';
 
 const proveVersions = action({
   spec: {

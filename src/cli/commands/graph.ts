@@ -3,24 +3,25 @@
  * of a key, and can mark where a run stands. `mermaid` (for documents) and `xstate` (for tools) have two complete state
  * machines, one of the run and one of an item. `svg` is a picture of the steps.
  */
-import type { Playbook } from '../../playbook/model.ts';
+
 import { quotedPath } from '../../encoding/shell-word.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Playbook } from '../../playbook/model.ts';
 import { findRun, runsIn, shortName } from '../../session/project/find-run.ts';
+import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { withRecord } from '../../session/project/read-run.ts';
 import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
-import { escapeControls } from '../terminal/display-width.ts';
-import { graphPage } from '../views/graph-page.ts';
-import { graphText } from '../views/graph-text.ts';
-import { positionOf, type RunPosition } from '../views/run-states.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
 import { publicState, runMachine } from '../../workflows/run/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../../workflows/step/sequence.machine.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
+import { graphPage } from '../views/graph-page.ts';
+import { graphText } from '../views/graph-text.ts';
 import { playbookPicture } from '../views/playbook-picture.ts';
+import { positionOf, type RunPosition } from '../views/run-states.ts';
 
 const FORMATS = ['mermaid', 'xstate', 'svg', 'html', 'text'] as const;
 
@@ -88,7 +89,9 @@ function formatOf({ io }: Shell, { position }: Subject, { format, hasFormat, out
 async function showNext(screen: Screen, { position }: Subject, file: string, { home }: Options): Promise<void> {
   const name = position === undefined ? escapeControls(quotedPath(file)) : await shortName(home, position.run);
   await screen.next(`graph ${position ? '--run ' : ''}${name} --format html --out graph.html`, 'get this as a page');
-  await screen.next(position === undefined ? `run ${name} --dry-run` : `${position.isOver ? 'report' : 'status'} ${name}`);
+  await screen.next(
+    position === undefined ? `run ${name} --dry-run` : `${position.isOver ? 'report' : 'status'} ${name}`,
+  );
 }
 
 /** All pictures of a format begin with the same characters, at least this many. */

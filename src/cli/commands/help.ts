@@ -5,7 +5,6 @@ import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts
 import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { groupBy } from '../../lists-by-key.ts';
-import { stepInWords } from '../views/step-words.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeShape, nameType } from '../../schema/describe-shape.ts';
 import { nearest } from '../../schema/nearest.ts';
@@ -17,6 +16,7 @@ import type { Shell } from '../shell.ts';
 import { laidOut } from '../terminal/display-width.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { definitionLines } from '../views/definition-lines.ts';
+import { stepInWords } from '../views/step-words.ts';
 
 interface OfferedAction {
   /** With its role for a built-in action, as playbooks write it. */
@@ -98,10 +98,7 @@ function playbookLines(screen: Screen, playbook: Playbook): readonly string[] {
     definitionLines(
       screen,
       heading,
-      block.map((step) => [
-        `${step.target}.${step.action}`,
-stepInWords(step, playbook),
-      ]),
+      block.map((step) => [`${step.target}.${step.action}`, stepInWords(step, playbook)]),
     );
   const item = playbook.over?.kind === 'files' ? 'file' : 'key';
   return [

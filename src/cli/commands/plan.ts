@@ -140,8 +140,8 @@ function choicesIn(options: CommonOptions & PlanOptions, { playbook }: BoundPlay
 }
 
 /**
- * Returns the command that runs a plan file or a playbook. A plan file has the devices and inputs, but no secrets and no
- * permissions.
+ * Returns the command that runs a plan file or a playbook. A plan file has the devices and inputs, but no secrets and
+ * no permissions.
  */
 function runOf(file: string, { playbook }: BoundPlaybook, { head }: Plan, { io }: Shell): string {
   const given = io.secretInputs ?? '';

@@ -3,17 +3,21 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
+import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { groupBy } from '../../lists-by-key.ts';
 import { nearest } from '../../schema/nearest.ts';
 import { packagedPlaybook } from '../../session/package-files.ts';
-import { capitalised } from '../../encoding/wording.ts';
-import { groupBy } from '../../lists-by-key.ts';
 import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../session/project/playbook-jobs.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { definitionLines } from '../views/definition-lines.ts';
 
-export async function playbooks({ io }: Shell, requested: string | undefined, options: CommonOptions & { readonly all: boolean }): Promise<number> {
+export async function playbooks(
+  { io }: Shell,
+  requested: string | undefined,
+  options: CommonOptions & { readonly all: boolean },
+): Promise<number> {
   const screen = createScreen(io, requested === undefined ? '' : options.carried);
   const all = playbooksByJob();
   if (requested !== undefined) {

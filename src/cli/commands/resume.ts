@@ -3,11 +3,11 @@
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
 
-import { findRun, LATEST, unfinishedRuns } from '../../session/project/find-run.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { operatorError } from '../../errors/or-error.ts';
 import { removesAnything } from '../../plan/forecast/highlights.ts';
 import { workOf } from '../../plan-model/work.ts';
+import { findRun, LATEST, unfinishedRuns } from '../../session/project/find-run.ts';
 import { recordOf } from '../../session/project/read-run.ts';
 import type { RunRecord } from '../../standing/run-record.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -25,7 +25,8 @@ export async function resume(
   requestedRun: string | undefined,
   options: CommonOptions & ResumeCommandOptions,
 ): Promise<number> {
-  const run = requestedRun === undefined ? await chooseRun(shell, options) : await namedRun(shell, requestedRun, options);
+  const run =
+    requestedRun === undefined ? await chooseRun(shell, options) : await namedRun(shell, requestedRun, options);
   return await continueAndFollow(shell, options, {
     run,
     mode: 'resume',

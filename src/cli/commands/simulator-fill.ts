@@ -15,8 +15,17 @@ import type { CommonOptions, Shell } from '../shell.ts';
 
 export async function simulatorFill(shell: Shell, name: string, options: CommonOptions & FillRequest): Promise<number> {
   const settings = namedDevice(await readDevices(options), name);
-  const { count, type, prefix, nonextractableShare } = options;
-  const made = await fillDevice(shell, options, { settings, request: { count, type, prefix, nonextractableShare } });
+  const { count, type, prefix, nonextractableShare, certificates } = options;
+  if (certificates && !/^(rsa|ec)-/.test(type))
+    throw new KeyferryError(
+      'usage',
+      `Only key pairs get certificates, and ${type} is a secret key; nothing was changed.`,
+      {
+        hint: 'Add --type rsa-2048 or --type ec-p256.',
+      },
+    );
+  const request = { count, type, prefix, nonextractableShare, certificates };
+  const made = await fillDevice(shell, options, { settings, request });
   await shell.io.stdout.write(
     options.json ? `${JSON.stringify({ device: name, made })}\n` : `Made ${quantity(made, 'key')} on ${name}.\n`,
   );

@@ -1,7 +1,7 @@
 /** Shows the result of `keyferry check`. */
 
 import { count } from '../../encoding/quantities.ts';
-import { groundsInWords } from '../../gate/grounds.ts';
+import { groundsInWords, WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
 import { FINDINGS, type Finding } from '../../ledger/findings.ts';
 import type { CheckResult } from '../../migration/check/check-old-device.ts';
 import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
@@ -62,6 +62,7 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   const { rows, unusedRows, items } = listed;
   await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
   for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(escapeControls(line));
+  if (canGo && head.grounds?.statements) await screen.result(WHAT_A_STATEMENT_IS);
   const { simulated = [] } = head;
   if (simulated.length > 0)
     await screen.result(

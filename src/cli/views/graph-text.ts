@@ -14,11 +14,12 @@ interface Row {
 /** The rows of a chain follow each other, and a line joins them. Each row takes one line, so its text may be cut. */
 function rowLines(rows: readonly Row[], isChain: boolean, width: number | null): readonly string[] {
   const nameCells = Math.max(...rows.map(({ name }) => name.length));
-  return rows.map(({ name, text, mark }, at) => {
-    const link = at === 0 ? '┌─' : at === rows.length - 1 ? '└▶' : '├▶';
-    const start = isChain && rows.length > 1 ? link : '  ';
-    const line = escapeControls(`${mark ? '●' : ' '} ${start} ${name.padEnd(nameCells)}  ${mark ? `◀ ${mark.toUpperCase()}. ` : ''}${text}`);
-    return width === null ? line : truncate(line, width);
+  return rows.flatMap(({ name, text, mark }, at) => {
+    const isLast = at === rows.length - 1;
+    const link = at === 0 ? '┌─' : isLast ? '└▶' : '├▶';
+    const line = escapeControls(`  ${isChain && rows.length > 1 ? link : '  '} ${name.padEnd(nameCells)}  ${text}`);
+    const marks = mark === undefined ? [] : [`  ${isChain && !isLast ? '│' : ' '}  ▲ ${mark.toUpperCase()}`];
+    return [width === null ? line : truncate(line, width), ...marks];
   });
 }
 

@@ -80,7 +80,8 @@ export function playbookPicture(playbook: Playbook, marks?: ReadonlyMap<string, 
 <text x="${middle}" y="${y + 20}" text-anchor="middle">${step.action}${step.approval === null ? '' : ` (${step.approval.quorum} approvals)`}</text>`,
       );
       y += more;
-      if (mark !== undefined) parts.push(html`<text class="mark" x="${middle}" y="${y + 20}" text-anchor="middle">${mark}</text>`);
+      if (mark !== undefined)
+        parts.push(html`<text class="mark" x="${middle}" y="${y + 20}" text-anchor="middle">${mark}</text>`);
       if (next !== undefined) {
         const [from, to] = [y + BOX.height, y + ROW - 2];
         parts.push(

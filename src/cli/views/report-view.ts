@@ -2,7 +2,7 @@
 
 import { count, duration, quantity, time } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
-import type { StoredItem } from '../../journal/journal.ts';
+import { isAlreadyThere, type StoredItem } from '../../journal/journal.ts';
 import { lastingFactsOf, lastingPhrases } from '../../ledger/lasting-facts.ts';
 import { readReason } from '../../plan-model/causes.ts';
 import { nounOf, outcomeWord } from '../../plan-model/work.ts';
@@ -28,7 +28,9 @@ interface Group {
   readonly detail: string;
 }
 
-function detailOf({ state, reason, error, verification }: StoredItem): string {
+function detailOf(stored: StoredItem): string {
+  const { state, reason, error, verification } = stored;
+  if (state === 'skipped' && isAlreadyThere(stored)) return '';
   if (state === 'migrated' && verification?.result === 'same') return `compared by ${verification.method}`;
   return reason === null ? (error?.message ?? '') : readReason(reason).text;
 }

@@ -164,7 +164,10 @@ function escrowText(finished: number, plan: RunResult['plan']): string {
   return copyStep === undefined ? copies : `${copies} on ${escapeControls(copyStep.device)}`;
 }
 
-export function countsText({ counts, plan, onTheirWay = 0 }: Pick<RunResult, 'counts' | 'plan' | 'onTheirWay'>, styles: Styles): string {
+export function countsText(
+  { counts, plan, onTheirWay = 0 }: Pick<RunResult, 'counts' | 'plan' | 'onTheirWay'>,
+  styles: Styles,
+): string {
   if (counts.total === 0 && plan.each.length === 0) return 'the steps of the playbook';
   if (counts.total === 0) return nothingToDo(plan);
   const { rolledBack = 0, replaced = 0 } = counts;

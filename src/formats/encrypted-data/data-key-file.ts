@@ -80,7 +80,7 @@ export function readDataKeyFile(
   const form = isText && encoding !== 'raw' ? textFormOf(content, encoding) : null;
   const isOtherText = isText && form === null && size >= LEAST_TEXT_BYTES;
   if (encoding !== undefined && (isOtherText || encoding !== (form?.name ?? 'raw')))
-    return `it is not one encrypted key in the encoding ${encoding}; correct the column encoding${several()}`;
+    return `it is not one encrypted key in the encoding ${encoding}; correct the column "encoding"${several()}`;
   if (isOtherText) return `it is text, but not an encrypted key in hex or base64${several()}`;
   return {
     encoding: form?.name ?? 'raw',

@@ -81,8 +81,8 @@ export function endsInPadding(dataKey: Uint8Array): boolean {
 
 /** Maps the algorithms without padding to the advice for a data key that has padding all the same. */
 const IF_PADDED: Readonly<Record<string, string>> = {
-  'aes-kw': 'write aes-kw-pkcs5 into the column algorithm',
-  'aes-cbc-nopad': 'write aes-cbc into the column algorithm',
+  'aes-kw': 'write aes-kw-pkcs5 into the column "algorithm"',
+  'aes-cbc-nopad': 'write aes-cbc into the column "algorithm"',
   'aes-ecb': BY_APPLICATION,
 };
 

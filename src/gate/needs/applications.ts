@@ -15,7 +15,7 @@ import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
 const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
 const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
-const REMOVED = `the statement unused was removed from its migration; write a new one, and ${AGAIN}`;
+const REMOVED = `the statement "unused" was removed from its migration; write a new one, and ${AGAIN}`;
 
 export async function applications(key: KeyAtRisk): Promise<Answer> {
   const { question, old } = key;
@@ -41,7 +41,7 @@ async function mayBeStated(key: KeyAtRisk, text: string): Promise<Answer> {
   const { old, stays } = key;
   if (!hasConsent(key)) return open('in-use', NO_CONSENT);
   const why = whyNoStatement(text, 'unused');
-  if (why !== null) return open('in-use', `the input unused is no statement, because ${why}`);
+  if (why !== null) return open('in-use', `the input "unused" is no statement, because ${why}`);
   if (isUnseen(key)) return met(stays.statement(text));
   const request = { key: old.ref, salt: saltBytes(old.salt), methods: FINGERPRINT_METHODS };
   const fingerprint = old.record.locator.fingerprint ?? (await old.bound.device.fingerprint(request));

@@ -128,7 +128,7 @@ async function countKeys({ context, own }: KeyAtRisk, statement: TrustStatement)
 
 function placeOfStatement({ context, old }: KeyAtRisk): string {
   const [migration] = context.ledger.migrationsOf(old.record.locator.serial);
-  if (migration !== undefined) return `under trust in ${migration.file}`;
+  if (migration !== undefined) return `under "trust" in ${migration.file}`;
   return 'with -i trust=… in a new command; a playbook of your own must declare that input';
 }
 

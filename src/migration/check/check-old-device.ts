@@ -260,7 +260,7 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
   for (const [name, text] of Object.entries({ elsewhere, trust })) {
     const why = text === '' ? null : whyNoStatement(text, name);
     if (why === null) continue;
-    throw new KeyferryError('input-invalid', `The input ${name} is no statement, because ${why}; nothing was done.`, {
+    throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
       hint: 'Write in your own words what is true, and who says so.',
     });
   }

@@ -82,7 +82,7 @@ export function lostUsesOf(
 
 /** For keys whose material a key service may need again. `migration` is the path of its file. */
 export const waysToKeepMaterial = (migration = 'migration.yaml'): string =>
-  `Name a second HSM under escrow in ${migration}, which then gets an exportable copy of each key. For a PKCS#11 device, a backup that another HSM has tried is enough too (hsm-backup).`;
+  `Name a second HSM under "escrow" in ${migration}, which then keeps a spare, exportable copy of each key. For a PKCS#11 device, a backup that another HSM has tried is enough too (hsm-backup).`;
 
 const ADVICE = {
   'keep-material': waysToKeepMaterial(),

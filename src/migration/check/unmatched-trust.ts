@@ -31,6 +31,6 @@ export function unmatchedTrustNotes(
 
   const names = firstNames([...unmatched], MAX_NAMES);
   return [
-    `No key on ${from} matches ${names} under trust in ${basename(file)}. Write the label or the id of the old key there.`,
+    `No key on ${from} matches ${names} under "trust" in ${basename(file)}. Write the label or the id of the old key there.`,
   ];
 }

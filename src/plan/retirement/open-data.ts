@@ -86,7 +86,7 @@ export async function lateKeyWarnings(
     const late = await ledger.project.keysSince({ serial: keys[0]?.locator.serial ?? '', statement }, keys);
     if (late.length === 0) continue;
     warnings.push(
-      `${quantity(late.length, 'key')} appeared after keyferry had first read the statement elsewhere: ${namesAndMore(late.map(shownName), NAMED_LATE_KEYS)}. No other key reads the data of such a key, so make sure that the statement is true for it.`,
+      `${quantity(late.length, 'key')} appeared after keyferry had first read the statement "elsewhere": ${namesAndMore(late.map(shownName), NAMED_LATE_KEYS)}. No other key reads the data of such a key, so make sure that the statement is true for it.`,
     );
   }
   return warnings;

@@ -156,7 +156,7 @@ async function judgeConversion(file: SourceFile, manifest: string, context: Prev
   const ignored = filled.find((column) => !context.playbook.each.some((step) => Object.hasOwn(step.with, column)));
   if (ignored !== undefined)
     return {
-      problem: `${place}: the column ${ignored} is for data keys, and this playbook does not read it; empty the cell, or list the file under deks`,
+      problem: `${place}: the column ${ignored} is for data keys, and this playbook does not read it; empty the cell, or list the file under "deks"`,
     };
 
   if (context.migration === undefined) return {};

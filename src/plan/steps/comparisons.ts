@@ -4,6 +4,7 @@
  */
 import { arrivalOf } from '../../device/action-spec.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { ROUTES } from '../../playbook/shipped.ts';
 import { isKeyOfItem } from './own-keys.ts';
 import { mayRun } from './preview-arguments.ts';
 import { isKept } from './routes.ts';
@@ -43,6 +44,20 @@ export function uncomparedArrival(playbook: Steps, scope: Scope): Step | undefin
   if (over?.kind !== 'keys') return undefined;
   if ([...each, ...afterEach].some((step) => provesCopy(step, playbook) && mayRun(step, scope))) return undefined;
   return each.find(({ spec }) => spec.role?.kind === 'unwrap' || spec.role?.kind === 'import');
+}
+
+/**
+ * A key service shows nothing of a symmetric key, so the built-in comparison would block it. Returns the advice for a
+ * playbook that imports keys into such a service, or undefined for any other playbook.
+ */
+export function confirmationAdvice({ each, devices }: Playbook): string | undefined {
+  const arrival = each.find(({ spec }) => spec.establishes === 'service-copy');
+  if (arrival === undefined) return undefined;
+  const isClear = arrival.spec.exposes === 'plaintext';
+  const action = isClear ? 'confirm-clear-material' : 'confirm-material';
+  const route = ROUTES.find(({ to, exposes }) => to === devices[arrival.target] && (exposes !== undefined) === isClear);
+  const example = route === undefined ? '' : `; the playbook ${route.name} shows the steps`;
+  return `add ${arrival.target}.${action}, which imports the key again to compare it${example}`;
 }
 
 /** Returns the step of `each` or `after-each` whose output the argument is. */

@@ -20,7 +20,7 @@ import { adoptOutputs } from '../selection/sources.ts';
 import { ChallengedCopies } from '../target/challenged-copies.ts';
 import type { Trials } from '../wrapping/trials.ts';
 import type { PreparedChanges } from './changed-keys.ts';
-import { comparedCopy } from './comparisons.ts';
+import { comparedCopy, confirmationAdvice } from './comparisons.ts';
 import { arrivalDevices, commonFingerprints, type WrappingSteps, writesReceipt } from './routes.ts';
 
 type Findings = readonly Finding[];
@@ -221,6 +221,14 @@ function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonl
       },
     ];
   }
+  const confirmation = draft.record.class === 'secret' ? confirmationAdvice(context.playbook) : undefined;
+  if (confirmation !== undefined)
+    return [
+      {
+        level: 'block',
+        reason: `the arrived key could not be compared: ${why}; remove that comparison, and ${confirmation}`,
+      },
+    ];
   return [
     {
       level: 'block',

@@ -5,7 +5,7 @@ import { BUILT_IN_ROLES, COMPARISON } from '../../device/built-in/built-ins.ts';
 import type { Problems } from '../../errors/problems.ts';
 import { changeIn, restrictsExport } from '../../keys/attribute-change.ts';
 import type { Expression, Playbook, Step } from '../../playbook/model.ts';
-import { isSourceKey, uncomparedArrival } from './comparisons.ts';
+import { confirmationAdvice, isSourceKey, uncomparedArrival } from './comparisons.ts';
 import { contradictionsIn, problemOf } from './contradictions.ts';
 import { whyTooEarly } from './early-locks.ts';
 import { createsTransportKey, isOutputOf, keyRemovals, producerIn } from './own-keys.ts';
@@ -26,7 +26,8 @@ export function warnOfSteps(playbook: Playbook, warnings: Problems): void {
     warnings.add(
       arrival.place,
       'no step compares this copy with its source key',
-      `add ${COMPARISON}, with "\${{ key }}" as source and the key of this step as target`,
+      confirmationAdvice(playbook) ??
+        `add ${COMPARISON}, with "\${{ key }}" as source and the key of this step as target`,
     );
   for (const contradiction of contradictionsIn(playbook)) {
     const problem = problemOf(contradiction, playbook, { inputs: {}, steps: {} });

@@ -127,7 +127,7 @@ export async function withNewKeys(
   if (!isConverting || source === undefined || target === undefined) return files;
   const unable = [target, source].find(({ description }) => description.capabilities.ciphers === undefined);
   if (unable !== undefined && playbook.each.some(({ spec }) => spec.readsContent === true)) {
-    const problem = `keyferry re-encrypts whole files only between PKCS#11 devices, and ${unable.settings.name} is none; convert the file with its application, best under a data key (DEK), and take it off the list; a file that only holds a DEK belongs under deks in the migration, or to rewrap-data-keys`;
+    const problem = `keyferry re-encrypts whole files only between PKCS#11 devices, and ${unable.settings.name} is none; convert the file with its application, best under a data key (DEK), and take it off the list; a file that only holds a DEK belongs under "deks" in the migration, or to rewrap-data-keys`;
     return files.map((file) => ({ ...file, problem }));
   }
   if (gate === undefined) return files;

@@ -311,7 +311,7 @@ async function choicesOf(
     whyLeft(key) {
       if (leave === undefined) return null;
       leaveList ??= orError(() => readLeaveList(leave));
-      if (leaveList instanceof KeyferryError) return `the list under leave cannot be read (${reasonIn(leaveList)})`;
+      if (leaveList instanceof KeyferryError) return `the list under "leave" cannot be read (${reasonIn(leaveList)})`;
       const decision = leaveList.find(key);
       return decision === undefined ? null : `it is left behind by ${decision.by}: ${decision.reason}`;
     },

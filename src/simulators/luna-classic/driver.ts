@@ -29,15 +29,20 @@ export function lunaClassicSimulator(values: DeviceSettings['values']): Simulate
   const members = typeof setting === 'number' ? setting : 1;
   const isKeyExport = values['key-export'] === true;
   return {
-    // Simulated members have the same keys when a call returns, so one read is enough.
-    profile: { ...LUNA_CLASSIC_PROFILE, settle: { reads: 1, intervalMs: 0 } },
+    profile: {
+      ...LUNA_CLASSIC_PROFILE,
+      // Simulated members have the same keys when a call returns, so one read is enough.
+      settle: { reads: 1, intervalMs: 0 },
+      // A new CloudHSM cluster stores no certificates, so they would block the usual move of sample pairs.
+      hasBareSamples: values['certificate-storage'] !== true,
+    },
     personality: (options) =>
       lunaClassicPersonality({
         ...options,
         members,
         isKeyExport,
         isFips: values.fips === true,
-        storesCertificates: values['certificate-storage'] === true,
+        storesCertificates: values['certificate-storage'] !== false,
       }),
   };
 }
@@ -57,7 +62,10 @@ export const simulatedLuna: Driver = {
         kind: 'boolean',
         description: 'true: triple-DES keys only decrypt, as in FIPS mode from firmware 7.8.4',
       }),
-      'certificate-storage': optional({ kind: 'boolean', description: 'true: the partition stores certificates' }),
+      'certificate-storage': optional({
+        kind: 'boolean',
+        description: 'false: the partition refuses certificates. true: "simulator fill" gives every pair a certificate',
+      }),
       'key-export': optional({
         kind: 'boolean',
         description: 'true: the partition is in Key Export Mode, so private keys can be wrapped',
@@ -140,7 +148,7 @@ export function lunaClassicPersonality(options: LunaOptions): Personality {
     keepsHandles: true,
     unknownAttributes: [],
     // A Luna takes no secret or private key in plaintext (https://github.com/ThalesGroup/pycryptoki/issues/23).
-    createClasses: options.storesCertificates === true ? [CKO.PUBLIC_KEY, CKO.CERTIFICATE] : [CKO.PUBLIC_KEY],
+    createClasses: options.storesCertificates === false ? [CKO.PUBLIC_KEY] : [CKO.PUBLIC_KEY, CKO.CERTIFICATE],
     refusedTemplates: [
       // https://github.com/PeculiarVentures/node-webcrypto-p11/issues/63
       { classes: [CKO.SECRET_KEY], way: 'generate', switchesOff: CKA.SENSITIVE, refusal: CKR.ATTRIBUTE_VALUE_INVALID },

@@ -24,15 +24,24 @@ const SETTINGS = object({
   faults: optional(VAULT_FAULTS_SHAPE),
 });
 
-function fill(engine: TransitEngine, { count, type, prefix, nonextractableShare }: FillRequest): number {
+function fill(engine: TransitEngine, { count, type, prefix, nonextractableShare, certificates }: FillRequest): number {
   if (type === 'aes-192' || type === 'des3')
     throw new KeyferryError('capability-missing', `Vault has no ${type} keys.`);
-  const vaultType = type.replace(/^aes-(\d+)/, 'aes$1-gcm96').replace(/^ec-/, 'ecdsa-');
+  if (certificates)
+    throw new KeyferryError('capability-missing', 'Sample pairs in Vault get no certificates.', {
+      hint: 'Leave out --certificates.',
+    });
+  const [, hmacBits] = /^hmac-(\d+)$/.exec(type) ?? [];
+  const size = hmacBits === undefined ? {} : { key_size: Number(hmacBits) / 8 };
+  const vaultType = type
+    .replace(/^hmac-.*/, 'hmac')
+    .replace(/^aes-(\d+)/, 'aes$1-gcm96')
+    .replace(/^ec-/, 'ecdsa-');
   for (let number = 1, created = 0; created < count; number += 1) {
     const name = nameOf(`${prefix}${String(number).padStart(5, '0')}`);
     if (engine.key(name) !== undefined) continue;
     const isHeld = Math.floor((created + 1) * nonextractableShare) > Math.floor(created * nonextractableShare);
-    engine.create(name, { type: vaultType, exportable: !isHeld });
+    engine.create(name, { type: vaultType, exportable: !isHeld, ...size });
     created += 1;
   }
   return count;

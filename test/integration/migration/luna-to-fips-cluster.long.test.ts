@@ -75,7 +75,7 @@ async function fillLuna(fixture: MigrationFixture): Promise<readonly string[]> {
 function follow(fixture: MigrationFixture, screen: string): readonly string[] {
   const block = lastBlockOn(screen);
   if (block !== undefined) {
-    const lines = block.lines.map((line) => line.replace('NAME', 'Anna').replace('# allow_lost', 'allow_lost'));
+    const lines = block.lines.map((line) => line.replace('NAME', 'Anna').replace(/# (?=allow_lost|elsewhere)/, ''));
     fixture.write(
       'migration.yaml',
       pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),

@@ -34,7 +34,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
-  [/under trust|statement about trust/, stateTrust],
+  [/under "trust"|statement about trust/, stateTrust],
   [/in other words|[Tt]ake step 2 again/, stateAgain],
 ];
 

@@ -129,6 +129,6 @@ test('a finding whose task has no playbook is named with its reason, and becomes
   const ledger = await ledgerAfter(recordedRun(1, 'copy', [arrived(key('a'))]));
   Object.assign(ledger.find(key('a')) ?? {}, { objection: { at: 0, finding: 'in-use', reason: 'it has signed' } });
   expect(overviewOf({ ledger, records: [], unreadable: [] }).concerns).toMatchObject([
-    { keys: ['a'], command: null, text: expect.stringMatching(/^source is still needed .* about a: it has signed/) },
+    { keys: ['a'], command: null, text: expect.stringMatching(/^"source" is still needed .* about a: it has signed/) },
   ]);
 });

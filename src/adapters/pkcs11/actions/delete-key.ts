@@ -26,7 +26,7 @@ export const deleteKey = pkcs11Action({
     const way = profile.attributeCommand ?? "the vendor's tool if the device allows that";
     return [
       block(
-        `it cannot be destroyed, because destroyable is false; set that attribute with ${way}, or list the key under leave`,
+        `it cannot be destroyed, because destroyable is false; set that attribute with ${way}, or list the key under "leave"`,
       ),
     ];
   },

@@ -148,7 +148,7 @@ export async function unwrapBlocks(
   if (unmovable !== null) return record?.exportable === false ? [] : [block(unmovable)];
   const isUsable = token.mechanisms.has(mechanismOfAlgorithm(record?.algorithm) ?? -1);
   if (!isUsable && curve === 'Ed25519' && token.profile.hasOwnEd25519 === true)
-    return [block(`${ownEd25519(token)}; choose another device, or list the key under leave`)];
+    return [block(`${ownEd25519(token)}; choose another device, or list the key under "leave"`)];
   if (!isUsable) return [block(`${token.name} does not support ${record?.algorithm} keys`)];
   const unable = isToTest && record?.exportable ? await curveRefusal(token, wrap, record.algorithm) : null;
   return unable === null ? [] : [blockMechanism(unable)];

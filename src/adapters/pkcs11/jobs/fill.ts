@@ -8,6 +8,7 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
 import { withSignature } from '../../../formats/certificates/x509-parts.ts';
 import { type KeyType, labelHex } from '../../../keys/key-record.ts';
+import { NO_USAGE } from '../actions/generate-key.ts';
 import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from '../actions/key-pair.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
@@ -27,6 +28,9 @@ const SECRETS: Readonly<
   'aes-192': { type: 'aes', mechanism: CKM.AES_KEY_GEN, bytes: 24 },
   'aes-256': { type: 'aes', mechanism: CKM.AES_KEY_GEN, bytes: 32 },
   des3: { type: 'des3', mechanism: CKM.DES3_KEY_GEN, bytes: 24 },
+  'hmac-256': { type: 'generic-secret', mechanism: CKM.GENERIC_SECRET_KEY_GEN, bytes: 32 },
+  'hmac-384': { type: 'generic-secret', mechanism: CKM.GENERIC_SECRET_KEY_GEN, bytes: 48 },
+  'hmac-512': { type: 'generic-secret', mechanism: CKM.GENERIC_SECRET_KEY_GEN, bytes: 64 },
 };
 
 const PAIRS: Readonly<Record<PairType, NewPair['kind']>> = {
@@ -53,7 +57,7 @@ export async function fillToken(token: Token, request: FillRequest): Promise<num
   const { type } = request;
   const share = Math.min(1, Math.max(0, request.nonextractableShare));
   const width = Math.max(4, String(request.count).length);
-  const generate = isSecret(type) ? secretMaker(token, type) : await pairMaker(token, type);
+  const generate = isSecret(type) ? secretMaker(token, type) : await pairMaker(token, type, request);
   const generateKey = (number: number): Promise<void> =>
     generate({
       text: `${request.prefix}${String(number).padStart(width, '0')}`,
@@ -71,6 +75,9 @@ export async function fillToken(token: Token, request: FillRequest): Promise<num
 function secretMaker(token: Token, name: SecretType): (sample: Sample) => Promise<void> {
   const { type, mechanism, bytes } = SECRETS[name];
   const more = type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, bytes)];
+  // Uses that are on by default could not be switched off through PKCS#11.
+  const unused = token.profile.canSetAttributes ? {} : { sign: false, verify: false };
+  const cipherUses = { encrypt: true, decrypt: true, wrap: true, unwrap: true, ...unused };
   return async ({ text, id, extractable }) => {
     const label = labelHex(text);
     const { required, optional } = templateOf(token, {
@@ -83,12 +90,7 @@ function secretMaker(token: Token, name: SecretType): (sample: Sample) => Promis
         private: true,
         sensitive: true,
         extractable,
-        encrypt: true,
-        decrypt: true,
-        wrap: true,
-        unwrap: true,
-        // Uses that are on by default could not be switched off through PKCS#11.
-        ...(token.profile.canSetAttributes ? {} : { sign: false, verify: false }),
+        ...(type === 'generic-secret' ? { ...NO_USAGE, sign: true, verify: true } : cipherUses),
       },
     });
     const handle = await token.pool.use((session) =>
@@ -98,13 +100,22 @@ function secretMaker(token: Token, name: SecretType): (sample: Sample) => Promis
   };
 }
 
-/** Throws `capability-missing` if the token cannot generate such a pair. */
-async function pairMaker(token: Token, name: PairType): Promise<(sample: Sample) => Promise<void>> {
+/** Throws `capability-missing` if the token cannot generate such a pair, or cannot give it a requested certificate. */
+async function pairMaker(
+  token: Token,
+  name: PairType,
+  { certificates }: FillRequest,
+): Promise<(sample: Sample) => Promise<void>> {
   const kind = PAIRS[name];
   const mechanism = await pairGenerator(token, kind);
   if (typeof mechanism === 'string') throw token.fail('capability-missing', `${mechanism}.`);
   const { type } = kind;
-  let hasCertificates = await canSign(token, type);
+  let hasCertificates = (certificates ?? !token.profile.hasBareSamples) && (await canSign(token, type));
+  if (certificates && (!hasCertificates || token.storesCertificates === false))
+    throw token.fail(
+      'capability-missing',
+      'this simulated device cannot give its pairs certificates, so no key was generated. Leave out --certificates, or give the device the setting certificate-storage: true.',
+    );
   return async ({ text, id, extractable }) => {
     const label = labelHex(text);
     const pair = { kind, label, attributes: pairAttributes('signing', extractable) };
@@ -120,8 +131,13 @@ async function pairMaker(token: Token, name: PairType): Promise<(sample: Sample)
     try {
       await createCertificate(token, certificate, id);
     } catch (error) {
-      // The simulated cluster and the simulated Classic partition do not store certificates.
+      // Not every simulated device stores certificates.
       if (!(error instanceof CryptokiError)) throw error;
+      if (certificates)
+        throw token.fail(
+          'device-refused',
+          `the pair "${text}" was generated, but the device has refused its certificate (${error.message}).`,
+        );
       hasCertificates = false;
     }
   };

@@ -99,7 +99,7 @@ async function ecSpki(token: Token, object: KeyFacts): Promise<SpkiResult> {
   const { class: keyClass, id, curve, numbers } = object;
   if (curve === undefined) return { lacking: 'the device does not name a curve that keyferry knows' };
   if (curve === 'Ed25519' && object.type === 'ec' && token.profile.hasOwnEd25519 === true)
-    return { lacking: `${ownEd25519(token)}; move the key with the vendor's tools, and list it under leave` };
+    return { lacking: `${ownEd25519(token)}; move the key with the vendor's tools, and list it under "leave"` };
   if (numbers?.point?.length) return { spki: spkiFromPoint(curve, numbers.point) };
   if (keyClass === 'public') return { lacking: 'the device does not show the point of the key' };
   const isCrowded = id !== '' && (await hasManyPoints(token, id, curve));

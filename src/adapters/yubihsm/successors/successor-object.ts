@@ -36,7 +36,7 @@ export interface Replaced {
   readonly attributes?: Readonly<Record<string, boolean | undefined>> | undefined;
 }
 
-export const BY_HAND = "generate its successor with Yubico's tools, and list the old key under leave";
+export const BY_HAND = `generate its successor with Yubico's tools, and list the old key under "leave"`;
 
 /** Only an id of two bytes is the same on both devices. */
 export const keptId = ({ locator: { id } }: KeyRef): number | undefined =>

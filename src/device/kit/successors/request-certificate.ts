@@ -67,7 +67,7 @@ export interface Signer<Connection> {
 }
 
 const NO_SUBJECT =
-  'the old key has no certificate, so its CSR needs a subject; set the input subject to a name such as "CN={label}, O=Example, C=CH", or set without_csr to true if the key needs no certificate';
+  'the old key has no certificate, so its CSR needs a subject; set the input "subject" to a name such as "CN={label}, O=Example, C=CH", or set without_csr to true if the key needs no certificate';
 
 const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
 

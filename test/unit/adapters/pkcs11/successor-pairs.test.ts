@@ -165,7 +165,7 @@ describe(ACTION, () => {
   it('is blocked on a device that cannot sign', () => {
     const mechanisms = GENERIC_PERSONALITY.mechanisms.filter(({ operation }) => operation !== 'ecdsa');
     return withDevice({ personality: { mechanisms } }, async (device) => {
-      const reason = 'stubbed cannot sign with EC keys; choose another device, or list the key under leave';
+      const reason = 'stubbed cannot sign with EC keys; choose another device, or list the key under "leave"';
       expect(await findingsOn(device, oldKey())).toEqual([{ level: 'block', reason }]);
       expect(await findingsOn(device, oldKey({ type: 'rsa', bits: 2048 }))).toMatchObject([{ level: 'note' }]);
     });

@@ -53,7 +53,7 @@ import { droppedUses, type IdleChoice, trialFindings, withUses } from './accepte
 const input = object({ ...GENERATE_SUCCESSOR_PAIR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
 
-const OTHER_WAY = 'choose another device, or list the key under leave';
+const OTHER_WAY = 'choose another device, or list the key under "leave"';
 
 /** Returns the pair to generate, or the reason why the key in `like` gets no successor. */
 function successorOf(token: Token, args: Args): NewPair | string {
