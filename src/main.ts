@@ -20,7 +20,10 @@ async function hasPrintedHelp(): Promise<boolean> {
 }
 
 try {
-  if (!(await hasPrintedHelp())) await import('./process.ts');
+  if (!(await hasPrintedHelp())) {
+    const { importJoined } = await import('./storage/joined/load-joined.ts');
+    await importJoined(new URL('./process.ts', import.meta.url));
+  }
 } catch (error) {
   const code = 'package-unloadable';
   const reason = error instanceof Error ? error.message : String(error);

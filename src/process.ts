@@ -64,7 +64,7 @@ async function errorText(error: unknown): Promise<string> {
     const text = withOptions(isJson ? failureJson(error) : failureText(error, stderr.styles), shell.io);
     return isJson ? text : laidOut(text, stderr.columns());
   } catch {
-    // The package may have been replaced while the command ran. The operator needs the error more than its layout.
+    // The operator needs the error more than its layout.
     const { code, message, hint } =
       error instanceof KeyferryError ? error : { code: 'bug', message: String(error), hint: '' };
     return isJson ? JSON.stringify({ error: { code, message, hint } }) : `Error: ${message} [${code}] ${hint}`.trim();

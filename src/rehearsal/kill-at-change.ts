@@ -8,11 +8,14 @@
  */
 import { writeSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
+import { importJoined } from '../storage/joined/load-joined.ts';
 
 const COUNT_FD = 3;
 
 async function watchChanges(killAt: number | null): Promise<void> {
-  const { StateFile } = await import('../simulators/state-file.ts');
+  const { StateFile } = await importJoined<typeof import('../simulators/state-file.ts')>(
+    new URL('../simulators/state-file.ts', import.meta.url),
+  );
   let moments = 0;
   const pass = (): void => {
     moments += 1;

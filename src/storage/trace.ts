@@ -11,25 +11,33 @@ type Sink = number | ((line: string) => void);
 
 export type TraceFields = Readonly<Record<string, unknown>>;
 
-let sink: Sink | null = null;
-let failure: Error | null = null;
-let calls = 0;
+interface TraceState {
+  sink: Sink | null;
+  failure: Error | null;
+  calls: number;
+}
+
+/** An adapter from another package loads a second copy of this module, which must write to the same trace. */
+const shared = globalThis as { [name: symbol]: TraceState | undefined };
+const NAME = Symbol.for('keyferry.trace');
+const state = shared[NAME] ?? { sink: null, failure: null, calls: 0 };
+shared[NAME] = state;
 
 export function startTrace(to: Sink): void {
-  sink = to;
-  failure = null;
+  state.sink = to;
+  state.failure = null;
 }
 
 /** Returns the error that has ended the trace early, or null. */
 export function endTrace(): Error | null {
-  sink = null;
-  return failure;
+  state.sink = null;
+  return state.failure;
 }
 
-export const isTracing = (): boolean => sink !== null;
+export const isTracing = (): boolean => state.sink !== null;
 
 /** The descriptor that a child process can write to. Null: its lines must be passed to `writeTraceLine`. */
-export const traceDescriptor = (): number | null => (typeof sink === 'number' ? sink : null);
+export const traceDescriptor = (): number | null => (typeof state.sink === 'number' ? state.sink : null);
 
 /** Every line begins like this. */
 export const TRACE_START = '{"time":"';
@@ -37,11 +45,11 @@ export const TRACE_START = '{"time":"';
 /** A failure ends the trace, and never the call: a full disk must not hide what a device has done. */
 export function writeTraceLine(line: string): void {
   try {
-    if (typeof sink === 'function') sink(line);
-    else if (sink !== null) writeAll(sink, Buffer.from(`${line}\n`));
+    if (typeof state.sink === 'function') state.sink(line);
+    else if (state.sink !== null) writeAll(state.sink, Buffer.from(`${line}\n`));
   } catch (error) {
-    sink = null;
-    failure = error as Error;
+    state.sink = null;
+    state.failure = error as Error;
   }
 }
 
@@ -56,7 +64,7 @@ function jsonValue(this: TraceFields, name: string, value: unknown): unknown {
 }
 
 export function trace(fields: TraceFields): void {
-  if (sink !== null) writeTraceLine(JSON.stringify({ time: new Date().toISOString(), ...fields }, jsonValue));
+  if (state.sink !== null) writeTraceLine(JSON.stringify({ time: new Date().toISOString(), ...fields }, jsonValue));
 }
 
 export interface TracedCall<Result> {
@@ -71,12 +79,12 @@ export interface TracedCall<Result> {
 
 /** Runs `work`. `describe` is called only if there is a trace. */
 export function traced<Result>(work: () => Promise<Result>, describe: () => TracedCall<Result>): Promise<Result> {
-  return sink === null ? work() : withLines(work, describe());
+  return state.sink === null ? work() : withLines(work, describe());
 }
 
 async function withLines<Result>(work: () => Promise<Result>, described: TracedCall<Result>): Promise<Result> {
-  calls += 1;
-  const head = { id: `${process.pid}.${calls}`, device: described.device, call: described.call };
+  state.calls += 1;
+  const head = { id: `${process.pid}.${state.calls}`, device: described.device, call: described.call };
   trace({ ...head, ...described.input });
   const start = performance.now();
   const end = (): TraceFields => ({ ...head, result: 'ok', ms: Number((performance.now() - start).toFixed(2)) });

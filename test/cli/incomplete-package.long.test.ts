@@ -1,6 +1,6 @@
 /** Tests that every command ends with a message and an exit code, whichever part of the package is missing. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MAIN, REPOSITORY } from '../support/cli/built-cli.ts';
@@ -38,10 +38,10 @@ function without<Result>(part: string, work: () => Result): Result {
 }
 
 test.each([
-  ['the command line', 'dist/cli/command-line.js'],
-  ['the composition root', 'dist/process.js'],
-  ['the code of the command', 'dist/cli/commands/status.js'],
-  ['the view for errors, which the command uses too', 'dist/cli/views/failure-view.js'],
+  ['the command line', 'dist/joined/core-command.js'],
+  ['the index of the modules', 'dist/joined/index.json'],
+  ['the loader of the modules', 'dist/storage/joined/load-joined.js'],
+  ['the code of the command', 'dist/joined/cli.js'],
   ['the version', 'package.json'],
 ])('without %s, a command says what is missing and exits with 8', (_name, part) => {
   const { code, stderr } = without(part, () => keyferry('status', 'latest'));
@@ -57,19 +57,17 @@ test('without the playbooks, their list says what is missing and exits with 8', 
   expect([code, stderr]).toEqual([8, expect.stringMatching(/could not be loaded.*playbooks/)]);
 });
 
-test('without the view for errors, an error keeps its message and its exit code', () => {
-  const { code, stderr } = without('dist/cli/views/failure-view.js', () => keyferry('stauts'));
-  expect([code, stderr]).toEqual([2, expect.stringMatching(/^Error: .*stauts.*\[usage\].*status/)]);
+test('without the code of the commands, an error keeps its message and its exit code', () => {
+  const { code, stderr } = without('dist/joined/cli.js', () => keyferry('stauts'));
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/^Error: .*stauts.*\[usage\].*status/s)]);
 });
 
 test('a part of another version is reported as such', () => {
-  const part = 'dist/cli/commands/status.js';
+  const part = 'dist/joined/cli.js';
+  const other = readFileSync(join(copy, part), 'utf8').replace('function status(', 'function statue(');
   const { code, stderr } = without(part, () => {
-    writeFileSync(
-      join(copy, part),
-      "import { somethingNew } from '../terminal/screen.js';\nexport const status = somethingNew;\n",
-    );
+    writeFileSync(join(copy, part), other);
     return keyferry('status', 'latest');
   });
-  expect([code, stderr]).toEqual([8, expect.stringContaining('somethingNew')]);
+  expect([code, stderr]).toEqual([8, expect.stringMatching(/cli\.js is incomplete, or belongs to another build/)]);
 });

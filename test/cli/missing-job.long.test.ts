@@ -1,4 +1,4 @@
-/** A package that lacks the folder of a job still moves keys, but never clears a key whose proof needs that job. */
+/** A package that lacks the file of a job still moves keys, but never clears a key whose proof needs that job. */
 
 import { spawnSync } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
@@ -20,8 +20,8 @@ each:
     with: { key: "\${{ key }}" }
 `;
 
-const FILES = 'adapters/files';
-const PKCS11_JOBS = 'adapters/pkcs11/jobs';
+const FILES = 'joined/adapters-files.js';
+const PKCS11_JOBS = 'joined/adapters-pkcs11.js';
 
 const packages = folderOfFile();
 beforeAll(() => {

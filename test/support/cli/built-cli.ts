@@ -75,10 +75,6 @@ export function installCli(folder: string, first = ''): string {
   return path;
 }
 
-const QUICK_RESOLUTION = process.versions.node.startsWith('20.')
-  ? ['--expose-internals', '--import', new URL('../runner/quick-resolution.mjs', import.meta.url).href]
-  : [];
-
 let commands = 0;
 
 export function startCli(args: readonly string[], options: CliOptions): RunningCli {
@@ -91,7 +87,6 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
   const loaded = [
     // Some tests replace NODE_OPTIONS.
     OWN_LOCK_FOLDER,
-    ...QUICK_RESOLUTION,
     ...['--import', keys.href],
     ...(options.signals === undefined ? [] : ['--import', preload.href]),
     ...(options.isElsewhere === true ? ['--import', elsewhere.href] : []),

@@ -2,8 +2,10 @@
  * Loaded with NODE_OPTIONS, so that the device hosts get it too. When a host has answered a certain call of a trial, it
  * kills the command and itself. Neither can clean up then.
  */
-import { NativeCryptoki } from '../../../dist/adapters/pkcs11/native/native-cryptoki.js';
-import { TRIAL_LABEL } from '../../../dist/keys/trial.js';
+import { runningModule } from './running-module.mjs';
+
+const { NativeCryptoki } = await runningModule('../../../dist/adapters/pkcs11/native/native-cryptoki.js');
+const { TRIAL_LABEL } = await runningModule('../../../dist/keys/trial.js');
 
 const lastCall = new URL(import.meta.url).searchParams.get('after');
 const hasTrialLabel = (template) =>
@@ -18,10 +20,4 @@ for (const name of new Set(['C_CreateObject', 'C_GenerateKeyPair', lastCall])) {
     if (isInTrial && name === lastCall) for (const pid of [process.ppid, process.pid]) process.kill(pid, 'SIGKILL');
     return answer;
   };
-}
-
-// The joined program of a host has its own copy of that class. So the single modules run in its place.
-if (process.argv[1]?.endsWith('/joined/host-main.js')) {
-  await import('../../../dist/adapters/pkcs11/host/host-main.js');
-  await new Promise(() => undefined);
 }

@@ -3,7 +3,9 @@
  * certain entry to the journal. A test therefore meets the run at the same point on a fast machine and on a slow one.
  */
 import { once } from 'node:events';
-import { JournalWriter } from '../../../dist/journal/sqlite/journal-writer.js';
+import { runningModule } from './running-module.mjs';
+
+const { JournalWriter } = await runningModule('../../../dist/journal/sqlite/journal-writer.js');
 
 const signals = JSON.parse(new URL(import.meta.url).searchParams.get('signals') ?? '[]');
 

@@ -5,7 +5,9 @@
  */
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
-import { DevicePool } from '../../../dist/session/devices/device-pool.js';
+import { runningModule } from './running-module.mjs';
+
+const { DevicePool } = await runningModule('../../../dist/session/devices/device-pool.js');
 
 const { searchParams } = new URL(import.meta.url);
 const method = searchParams.get('method');

@@ -31,7 +31,7 @@ const MIN_FREE_BYTES = 2 ** 30;
 export function setup(): () => void {
   // Errors in types are printed and do not stop the tests: the built files are written even so.
   spawnSync(TSC, ['-p', 'tsconfig.build.json'], { cwd: ROOT, stdio: 'inherit' });
-  spawnSync(process.execPath, ['scripts/join-host.mjs'], { cwd: ROOT, stdio: 'inherit' });
+  spawnSync(process.execPath, ['scripts/join-modules.mjs'], { cwd: ROOT, stdio: 'inherit' });
   // keyferry refuses a devices file that the group can write. The processes of the tests inherit this mask.
   process.umask(0o022);
   // keyferry prints real paths, and on macOS the temporary folder lies behind a link.

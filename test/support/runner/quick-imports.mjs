@@ -1,6 +1,6 @@
 /**
- * Lets Node.js 20 start faster. A command loads hundreds of modules, and the tests start thousands of commands and device
- * hosts. Every Node.js process that a test starts loads this file, through NODE_OPTIONS in vitest.config.ts.
+ * Lets Node.js 20 start faster. A test loads hundreds of modules, and the tests start thousands of device hosts.
+ * Every Node.js process that a test starts loads this file, through NODE_OPTIONS in vitest.config.ts.
  *
  * Modules are read without the thread pool.
  */

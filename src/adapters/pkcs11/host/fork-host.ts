@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { createRequire } from 'node:module';
+import { extname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -11,11 +12,7 @@ import { programEnvironment } from '../../../storage/program-environment.ts';
 import { isTracing, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
 import { TRACE_DESCRIPTOR } from './host-setup.ts';
 
-/** The build joins the modules of the host (scripts/join-host.mjs). */
-const DEFAULT_PROGRAM = new URL(
-  import.meta.url.endsWith('.ts') ? './host-main.ts' : './joined/host-main.js',
-  import.meta.url,
-);
+const DEFAULT_PROGRAM = new URL(`./joined/host-main${extname(import.meta.url)}`, import.meta.url);
 
 /** Threads for calls without a session, and for Node's own work with files and keys. */
 const OTHER_THREADS = 4;
