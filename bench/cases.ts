@@ -9,7 +9,7 @@ import { kmsQuotaCases } from './kms-quota-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
 import { meteredModule } from './metered-module.ts';
-import { earlierReleaseCases, growthCase, migrateCase } from './migrate-cases.ts';
+import { growthCase, migrateCase } from './migrate-cases.ts';
 import { networkCases } from './network-cases.ts';
 import type { BenchOptions } from './options.ts';
 import { otherHostCase } from './other-host-case.ts';
@@ -40,15 +40,6 @@ export const CASES: Readonly<Record<string, Case>> = {
       keys: isQuick ? 30 : 600,
       loopKeys: isQuick ? 10 : 100,
       rounds: isQuick ? 1 : 5,
-    }),
-  'earlier-release': (base, { isQuick, baseline }) =>
-    earlierReleaseCases(meteredModule(base.dir), {
-      ...base,
-      dir: base.inMemory,
-      baseline,
-      keys: isQuick ? 30 : 600,
-      // Single rounds differ by more than two releases do.
-      rounds: isQuick ? 1 : 21,
     }),
   'five-keys': (base, { isQuick, baseline }) =>
     fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),

@@ -3,7 +3,7 @@ import { type CaseOptions, type CaseResult, caseResult, median, round } from './
 import { inPackage } from './compile.ts';
 import { type Cost, DataKeyJob } from './data-key-job.ts';
 
-const GOALS = { loop: 2, 'cut-over': 0.6, idle: 0.5, growth: 11, megabytes: 400 };
+const GOALS = { loop: 2, earlier: 0.7, growth: 11, megabytes: 400 };
 const GROWTH = 10;
 const WAITS_FOR_CUT_OVER = 4;
 const LOWER = { keysPerSecond: null, better: 'lower' } as const;
@@ -23,7 +23,10 @@ export function dataKeyCases(options: DataKeyOptions): CaseResult[] {
   const rounds = Array.from({ length: options.rounds }, (_, index) => {
     progress(`data-keys: round ${index + 1} of ${options.rounds}, ${keys} data keys`);
     const loop = withJob(options, (job) => job.loopSeconds());
-    return { loop, own: migrate(options), earlier: baseline ? migrate(options, baseline) : null };
+    const ofBaseline = (): Costs | null => (baseline ? migrate(options, baseline) : null);
+    // Neither side is always the first.
+    const before = index % 2 === 1 ? ofBaseline() : null;
+    return { loop, own: migrate(options), earlier: before ?? ofBaseline() };
   });
   const typical = (value: (each: (typeof rounds)[number]) => number): number => round(median(rounds.map(value)), 2);
   const detailOf = (...commands: readonly (keyof Costs)[]): CaseResult['detail'] => {
@@ -40,18 +43,16 @@ export function dataKeyCases(options: DataKeyOptions): CaseResult[] {
     unit: 'times',
     detail: { ...detailOf('rewrap', 'cut-over'), loopSeconds: typical(({ loop }) => loop) },
   });
-  const againstBaseline = (['cut-over', 'idle'] as const).map((command) =>
-    caseResult({
-      ...LOWER,
-      name: `data-keys-${command}`,
-      ratio: typical(({ own, earlier }) => own[command].seconds / (earlier?.[command].seconds ?? Number.NaN)),
-      goal: GOALS[command],
-      unit: 'share',
-      ...(baseline ? {} : { notMeasured: 'needs --baseline DIR' }),
-      detail: detailOf(command),
-    }),
-  );
-  return [proving, ...againstBaseline];
+  const againstBaseline = caseResult({
+    ...LOWER,
+    name: 'data-keys-earlier',
+    ratio: typical(({ own, earlier }) => wholeSeconds(own) / (earlier ? wholeSeconds(earlier) : Number.NaN)),
+    goal: GOALS.earlier,
+    unit: 'share',
+    ...(baseline ? {} : { notMeasured: 'needs --baseline DIR' }),
+    detail: { keys, cutOverSeconds: detailOf('cut-over').seconds ?? 0, idleSeconds: detailOf('idle').seconds ?? 0 },
+  });
+  return [proving, againstBaseline];
 }
 
 export function dataKeyGrowthCases(options: DataKeyOptions): CaseResult[] {

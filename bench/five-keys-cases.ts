@@ -7,7 +7,7 @@ import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 import type { Times } from './stopwatch.ts';
 
 const KEYS = 5;
-const GOAL = 0.6;
+const GOALS = { migrate: 0.6, check: 0.5 };
 
 type Samples = Readonly<Record<'migrate' | 'check', Sample>>;
 
@@ -33,7 +33,7 @@ export async function fiveKeysCases(module: string, options: FiveKeysOptions): P
   }
   return (['migrate', 'check'] as const).map((command) =>
     compare(
-      `five-keys-${command}`,
+      command,
       own.map((samples) => samples[command]),
       earlier.map((samples) => samples[command]),
     ),
@@ -48,8 +48,14 @@ async function measure(dir: string, setup: JobSetup): Promise<Samples> {
   return { migrate, check };
 }
 
-function compare(name: string, own: readonly Sample[], earlier: readonly Sample[]): CaseResult {
-  const common = { name, keysPerSecond: null, goal: GOAL, better: 'lower', unit: 'share' } as const;
+function compare(command: keyof Samples, own: readonly Sample[], earlier: readonly Sample[]): CaseResult {
+  const common = {
+    name: `five-keys-${command}`,
+    keysPerSecond: null,
+    goal: GOALS[command],
+    better: 'lower',
+    unit: 'share',
+  } as const;
   const detail = { keys: KEYS, ...typicalTimes(own) };
   if (earlier.length === 0)
     return caseResult({ ...common, ratio: Number.NaN, notMeasured: 'needs --baseline DIR', detail });

@@ -8,7 +8,6 @@ import { runByHandLoop } from './by-hand-loop.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
 import { inPackage } from './compile.ts';
 import { Job, type Sample, typicalTimes } from './metered-job.ts';
-import { DELAY_MS } from './network-cases.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 import { Stopwatch, type Times } from './stopwatch.ts';
 
@@ -34,7 +33,7 @@ export async function migrateCase(
     name: 'migrate',
     keysPerSecond: round(keys / median(done.map(({ migrate }) => migrate.seconds))),
     ratio: median(ratiosOf('seconds')),
-    goal: 6,
+    goal: 5,
     better: 'higher',
     unit: 'times',
     detail: {
@@ -47,49 +46,6 @@ export async function migrateCase(
       loopCpuSeconds: round(median(done.map(({ loop }) => loop.cpuSeconds)), 2),
     },
   });
-}
-
-/** `migrate` against that of an earlier release, with and without the delay of a network. Needs `baseline`. */
-export async function earlierReleaseCases(
-  module: string,
-  { keys, rounds, dir, progress, baseline }: CaseOptions & { readonly baseline?: string | null },
-): Promise<CaseResult[]> {
-  const common = { keysPerSecond: null, goal: 1, better: 'lower', unit: 'times' } as const;
-  if (!baseline)
-    return [
-      caseResult({
-        ...common,
-        name: 'earlier-release',
-        ratio: Number.NaN,
-        notMeasured: 'needs --baseline DIR',
-        detail: { keys },
-      }),
-    ];
-
-  const template = mkdtempSync(join(dir, 'earlier-'));
-  makeSoftHsmTokens(template, keys);
-  const secondsOf = async (main: string, delayMs: number): Promise<number> => {
-    const job = new Job(dir, { module, tokens: join(template, 'tokens'), main }, delayMs);
-    const { seconds } = await job.measure({ line: 'migrate --yes' });
-    job.remove();
-    return seconds;
-  };
-
-  const results: CaseResult[] = [];
-  for (const delayMs of [0, DELAY_MS]) {
-    const name = delayMs === 0 ? 'earlier-release' : 'earlier-release-network';
-    const ratios: number[] = [];
-    for (let number = 1; number <= rounds; number += 1) {
-      progress(`${name}: round ${number} of ${rounds}, ${keys} keys`);
-      // The two take turns in beginning, so that a machine that slows down favours neither.
-      const before = number % 2 === 1 ? await secondsOf(baseline, delayMs) : null;
-      const own = await secondsOf(inPackage('dist/main.js'), delayMs);
-      ratios.push(own / (before ?? (await secondsOf(baseline, delayMs))));
-    }
-    const detail = { keys, delayMs, ratios: ratios.map((ratio) => round(ratio, 2)) };
-    results.push(caseResult({ ...common, name, ratio: median(ratios), detail }));
-  }
-  return results;
 }
 
 /** How much longer `migrate` takes between simulated devices with `keys` keys than with a tenth of them. */

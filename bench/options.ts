@@ -20,7 +20,7 @@ export const usage = (
   --json          one line of JSON on stdout
   --quick         small counts, for CI: says that everything works, not how fast it is
   --keys N        keys of rsa-oaep-simulators (default 4000), of data-keys (2000) and of the cases for memory (100000)
-  --baseline DIR  a built checkout of 0.5.0 for earlier-release and data-keys, or of the commit 853354b1 for five-keys
+  --baseline DIR  a built checkout of 0.6.0, which five-keys and data-keys compare with
   --only CASE     only this case (repeatable); kms-quota and the cases for memory and for calls run only like this
 
 The cases:

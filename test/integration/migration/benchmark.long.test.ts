@@ -51,5 +51,5 @@ test('without a baseline, the goals for five keys are not measured and not met',
     ['five-keys-migrate', false],
     ['five-keys-check', false],
   ]);
-  expect(tableReport(results)).toMatch(/^five-keys-check +not measured +≤ 0.6 +needs --baseline DIR$/m);
+  expect(tableReport(results)).toMatch(/^five-keys-check +not measured +≤ 0.5 +needs --baseline DIR$/m);
 });
