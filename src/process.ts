@@ -13,7 +13,7 @@ import { Interruption } from './errors/interruption.ts';
 import { KeyferryError } from './errors/keyferry-error.ts';
 import { loadFailure } from './session/package-files.ts';
 import { ownEnvironment } from './storage/program-environment.ts';
-import { delayOptimisation, limitHeapGrowth } from './v8-settings.ts';
+import { delayOptimisation, limitHeapGrowth, loadUsualBuiltIns } from './v8-settings.ts';
 
 const BUG = 70;
 const OUTPUT_LOST = ERROR_CODES['output-unwritable'].exitCode;
@@ -23,6 +23,7 @@ const LAST_OUTPUT_MS = 1_000;
 
 const args = process.argv.slice(2);
 
+loadUsualBuiltIns();
 limitHeapGrowth(process.versions.node);
 delayOptimisation(process.versions.node);
 

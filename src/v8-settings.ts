@@ -20,3 +20,9 @@ export function limitHeapGrowth(nodeVersion: string): void {
 export function delayOptimisation(nodeVersion: string): void {
   if (nodeVersion.startsWith('20.')) setFlagsFromString('--interrupt-budget=1000000');
 }
+
+/** Node.js brings its own modules compiled, but must compile them again after a flag has changed. So they come first. */
+export function loadUsualBuiltIns(): void {
+  for (const name of ['child_process', 'crypto', 'fs/promises', 'os', 'readline', 'timers/promises', 'worker_threads'])
+    process.getBuiltinModule(`node:${name}`);
+}

@@ -1,5 +1,9 @@
 /** koffi accepts settings only before it has loaded its first library, so all its users must apply the same ones. */
+import { createRequire } from 'node:module';
 import type * as Koffi from 'koffi';
+
+/** Rejects if this optional package is missing. `require` needs half the time of `import` for it. */
+export const loadKoffi = async (): Promise<typeof Koffi> => createRequire(import.meta.url)('koffi');
 
 /** Asynchronous calls run on a stack of 128 KiB by default, which is too small for some PKCS#11 modules. */
 const ASYNC_STACK_BYTES = 8 * 1024 * 1024;

@@ -1,7 +1,7 @@
 /** Loads the C library of Linux, for the system calls on files that Node.js lacks. */
 import { getSystemErrorName } from 'node:util';
 import type * as Koffi from 'koffi';
-import { configureKoffi } from '../../storage/koffi-settings.ts';
+import { configureKoffi, loadKoffi } from '../../storage/koffi-settings.ts';
 
 export interface Libc {
   /** Takes a prototype in C. Throws if the library has no such function. */
@@ -16,7 +16,7 @@ let loaded: Promise<Libc | null> | undefined;
 
 /** Returns null on other systems, and without the optional package koffi. */
 export function loadLibc(): Promise<Libc | null> {
-  loaded ??= process.platform === 'linux' ? import('koffi').then(bind, () => null) : Promise.resolve(null);
+  loaded ??= process.platform === 'linux' ? loadKoffi().then(bind, () => null) : Promise.resolve(null);
   return loaded;
 }
 

@@ -296,7 +296,7 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
   koffi: {
     homes: [
       'src/adapters/pkcs11/native/',
-      'src/adapters/pkcs11/host/host-main.ts',
+
       'src/storage/koffi-settings.ts',
       'src/adapters/files/libc.ts',
     ],

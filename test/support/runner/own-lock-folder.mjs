@@ -3,10 +3,9 @@
  * days, and slow down every keyferry on this computer. keyferry has no setting for this, because all its processes must
  * choose the same folder. These three functions are the ones that get the path in src/storage/claims.ts.
  */
-import fs from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
-import path from 'node:path';
 
+// An `import` would load more of Node.js than a command does, and the benchmark would measure that.
+const [fs, path, { syncBuiltinESMExports }] = ['fs', 'path', 'module'].map(process.getBuiltinModule);
 const firstFolder = process.env.KEYFERRY_TEST_LOCKS;
 /** In a worker of the test runner, each file sets the variable again (file-setup.ts). */
 const folder = () => process.env.KEYFERRY_TEST_LOCKS ?? firstFolder;

@@ -7,6 +7,7 @@
 import type { OpenDevice } from '../../../device/hosting/device-server.ts';
 import { methodsOf } from '../../../device/kit/device-methods.ts';
 import type { CryptsPieces } from '../../../device/kit/file-pieces.ts';
+import { loadKoffi } from '../../../storage/koffi-settings.ts';
 import { startTrace, trace } from '../../../storage/trace.ts';
 import { delayOptimisation } from '../../../v8-settings.ts';
 import { loadJobs } from '../load-jobs.ts';
@@ -50,4 +51,4 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
 serveParent(open, () => calls.end());
 
 // A host that was started ahead has time for this. If it fails, loadNativeModule fails too, and reports why.
-import('koffi').catch(() => undefined);
+loadKoffi().catch(() => undefined);

@@ -5,6 +5,7 @@
  */
 import type * as Koffi from 'koffi';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { loadKoffi } from '../../../storage/koffi-settings.ts';
 import { CKR, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError } from '../module/cryptoki.ts';
 import { ModuleFunctions, RunningCalls } from './module-functions.ts';
@@ -50,7 +51,7 @@ export async function loadNativeModule(options: NativeModuleOptions): Promise<Cr
 
 async function importKoffi(options: NativeModuleOptions): Promise<typeof Koffi> {
   try {
-    return await (options.importDriver?.() ?? import('koffi'));
+    return await (options.importDriver?.() ?? loadKoffi());
   } catch (error) {
     throw new KeyferryError(
       'driver-missing',
