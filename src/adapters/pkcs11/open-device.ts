@@ -84,7 +84,7 @@ export async function openPkcs11Device(options: OpenPkcs11Options): Promise<Pkcs
     options.sessions,
   );
   const unauthorisedKeys = isLuna({ adapter: options.profile.adapter, model: info.model })
-    ? new (await import('./module/unauthorised-keys.ts')).UnauthorisedKeys()
+    ? new (await import('./module/unauthorised-keys.ts')).UnauthorisedKeys(options.login.refusedKeys?.(info))
     : undefined;
   const guarded = unauthorisedKeys?.guard(paced) ?? paced;
   const module = withRetriedReads(isSoftHsm(info) ? withSafeSearches(guarded) : guarded, testable);

@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorCode } from '../../../errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import { Secret } from '../../../keys/secret.ts';
 import { withLock } from '../../../storage/lock.ts';
 import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
 import { statePath } from '../../../storage/state-records.ts';
@@ -28,6 +28,16 @@ export interface LoginGuard {
   login(module: Cryptoki, session: Handle, token: TokenInfo, pin: Secret, userType?: number): Promise<void>;
   /** Rejects if the token's flags already rule out a login. Absent: only `login` looks at them. */
   requireAttempt?(module: Cryptoki, token: TokenInfo): Promise<void>;
+  /** Absent: no later command knows which keys the token has refused. */
+  refusedKeys?(token: TokenInfo): RefusedKeys;
+}
+
+/** The keys whose use a token has refused in a way that may lock them. `name` identifies a key in every process. */
+export interface RefusedKeys {
+  readonly isEmpty: boolean;
+  /** With --retry-pin, the key is forgotten, and the answer is false. */
+  has(name: string): Promise<boolean>;
+  add(name: string): Promise<void>;
 }
 
 export interface LoginGuardOptions {
@@ -91,6 +101,22 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
     return withLock({ path: lockPath(options.home, serial), waitMs: LOCK_WAIT_MS, purpose }, work);
   };
   return {
+    refusedKeys({ serial }) {
+      // The name of a key takes the place of a PIN. One more entry says that the token has any such key.
+      const [account, anyKey] = [`${serial} keys`, new Secret('any')];
+      return {
+        isEmpty: refusedPins.recall(account, anyKey) === undefined,
+        async has(name) {
+          if (refusedPins.recall(account, new Secret(name)) === undefined) return false;
+          if (options.retryPin) await refusedPins.forget(account, new Secret(name));
+          return !options.retryPin;
+        },
+        async add(name) {
+          for (const entry of [anyKey, new Secret(name)])
+            await refusedPins.remember(account, entry, options.device, 'refused');
+        },
+      };
+    },
     async requireAttempt(module, token) {
       // A PIN from a file costs nobody's time, and `login` can say whether it is the one that was refused.
       if (options.isPinAsked !== true) return;

@@ -1,11 +1,12 @@
 /** Keys and partitions of a Luna with stricter rules than the defaults. */
 import { expect, test } from 'vitest';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
+import { createLoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
 import { CKA, CKR, LUNA_CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/driver.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
-import { makeKey, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
+import { makeKey, openStubbed, SALT, temporaryHome } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const tokens = GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, model: 'Luna K7' }));
 
@@ -40,6 +41,30 @@ test.each([
     [{ level: 'block', reason: expect.stringContaining('CKR_KEY_NOT_AUTHORIZED') }],
   ]);
   expect(await device.notes()).toEqual([expect.stringContaining('per-key authorisation')]);
+});
+
+test('later commands do not try such a key again, except with --retry-pin', async () => {
+  const [stateDir, home] = [temporaryHome(), temporaryHome()];
+  const key = await makeKey((await openStubbed({ stateDir })).device);
+  const tries = async (retryPin: boolean): Promise<number> => {
+    let [isOpen, refusals] = [false, 0];
+    const { device } = await openStubbed({
+      stateDir,
+      open: { login: createLoginGuard({ home, device: 'old', retryPin }) },
+      stub: (real) => ({
+        encrypt: (...args) => {
+          if (!isOpen) return real.encrypt(...args);
+          refusals += 1;
+          throw new CryptokiError('C_Encrypt', LUNA_CKR.KEY_NOT_AUTHORIZED);
+        },
+      }),
+    });
+    isOpen = true;
+    await device.fingerprint({ key, salt: SALT, methods: ['encrypt-ecb'] });
+    expect(await device.notes()).toHaveLength(1);
+    return refusals;
+  };
+  expect([await tries(false), await tries(false), await tries(true), await tries(false)]).toEqual([1, 0, 1, 0]);
 });
 
 test('a key that only wraps has a fingerprint on a partition that forbids multipurpose keys', async () => {
