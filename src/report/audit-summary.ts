@@ -32,7 +32,14 @@ function headingOf({ device, state }: DeviceVerdict): string {
   }
 }
 
-function checkSentences({ device, check, laterRuns, isEdited, destructions = [] }: DeviceVerdict): readonly string[] {
+function checkSentences({
+  device,
+  state,
+  check,
+  laterRuns,
+  isEdited,
+  destructions = [],
+}: DeviceVerdict): readonly string[] {
   if (check === null) return [];
   const { open, simulated } = check;
   const sentences = [foundSentence(check, device)];
@@ -40,12 +47,15 @@ function checkSentences({ device, check, laterRuns, isEdited, destructions = [] 
   if (laterRuns.length > 0)
     sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);
   if (isEdited) sentences.push(editedSentence(device));
-  if (simulated.length > 0)
+  // The heading of a rehearsal says this already.
+  if (simulated.length > 0 && state !== 'rehearsed')
     sentences.push(`The check of ${device} has read simulated devices: ${simulated.join(', ')}.`);
   const all = [...sentences, ...destructions];
-  const lines = all.map((line) => line.replace(NO_APPLICATION_TRIED, '').replace('  ', ' ').trim()).filter(Boolean);
-  // The check and each destruction have this limit among their grounds.
-  if (all.some((line) => line.includes(NO_APPLICATION_TRIED))) lines.push(NO_APPLICATION_TRIED);
+  // The check and each destruction have this limit among their grounds. Only the last one keeps it.
+  const last = all.findLastIndex((line) => line.includes(NO_APPLICATION_TRIED));
+  const lines = all
+    .map((line, at) => (at < last ? line.replace(NO_APPLICATION_TRIED, '').trim() : line))
+    .filter(Boolean);
   if (open === 0 && check.grounds?.statements) lines.push(WHAT_A_STATEMENT_IS);
   return [...new Set(lines)];
 }

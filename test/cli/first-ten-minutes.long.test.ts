@@ -7,6 +7,8 @@ import { parse, stringify } from 'yaml';
 import { displayWidth } from '../../src/cli/terminal/display-width.ts';
 import { type CliOptions, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { signFile } from '../support/migration/sign-file.ts';
 
 const COLUMNS = 100;
 const ROWS = 40;
@@ -188,4 +190,21 @@ test('the page of a migration begins with what is blocked', async () => {
   await piped('simulator fill classic --count 1 --type ec-p256 --nonextractable-share 1');
   await piped('migrate --html plan.html', 3);
   expect(read('plan.html').match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
+});
+
+test('approve suggests migrate if migrate has begun the run', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('pay-', 1);
+  const playbook = parse((await fixture.keyferry('playbooks', 'to-hsm')).stdout);
+  playbook.prepare[1].approval = { quorum: 1, statement: 'Move the keys.' };
+  fixture.write('own.yaml', stringify(playbook));
+  fixture.describe('playbooks: { move: own.yaml }\ninputs: { wrapping_bits: 2048 }');
+  await fixture.migrate(4);
+  const { requests } = await fixture.json<{ requests: { approver: string; file: string }[] }>(0, 'approval-request');
+  const { approver = '', file = '' } = requests[0] ?? {};
+  signFile(fixture.dir, { key: `${approver}.key`, file, signature: 'signature' });
+  const { stdout } = await fixture.keyferry('approve', '--as', approver, '--signature', 'signature');
+  expect(stdout).toMatch(/Next: keyferry migrate\n$/);
+  await fixture.migrate(0);
+  expect(await fixture.labels('target')).toEqual(['pay-0001']);
 });

@@ -31,7 +31,7 @@ test('a block that nobody has filled in is refused, and lets no key go', async (
   if (block === undefined) throw new Error('check shows no block');
   const pasteWith = async (filled: string) => {
     const fillIn = (line: string): string =>
-      line.replace(new RegExp(`(${filled}: ").*"`), '$1it is unused, says Anna"');
+      line.replace(new RegExp(`(${filled}: ").*"`), '$1it is unused, says Anna"').replace('# elsewhere', 'elsewhere');
     fixture.write('migration.yaml', pasted(before, { ...block, lines: block.lines.map(fillIn) }));
     return await fixture.keyferry('migrate', '--yes');
   };
@@ -54,7 +54,9 @@ test('the plan of a pilot names what the later waves will ask for, and its file 
   const shown = await screenOf(fixture, 'plan', 'show', 'pilot.plan');
   const page = await screenOf(fixture, 'plan', 'show', 'pilot.plan', '--format', 'html');
   for (const { text } of plan.openWork ?? [])
-    expect([shown, page.replaceAll('&#39;', "'")]).toEqual(Array(2).fill(expect.stringContaining(text)));
+    expect([shown, page.replaceAll('&#39;', "'").replaceAll('&quot;', '"')]).toEqual(
+      Array(2).fill(expect.stringContaining(text)),
+    );
 });
 
 test('a statement that is missing after a plan file needs no new plan', async () => {

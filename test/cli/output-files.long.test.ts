@@ -64,7 +64,7 @@ test.each([
 test('the survey says how to write the list of keys, which is sorted and ready for waves', async () => {
   const fixture = await withKeys();
   expect((await fixture.keyferry('survey')).stdout).toContain('keyferry survey source --to target --out keys.csv');
-  expect((await fixture.keyferry(...SURVEY, 'keys.csv')).stderr).toContain('under keys in migration.yaml');
+  expect((await fixture.keyferry(...SURVEY, 'keys.csv')).stderr).toContain('under "keys" in migration.yaml');
   const [heading = '', ...rows] = read(fixture, 'keys.csv').trimEnd().split('\r\n');
   expect(heading).toMatch(/,concerns,wave$/);
   expect(rows.map((row) => row.split(',')[0])).toEqual(['pay-9-0001', 'pay-9-0002', 'pay-10-0001', 'pay-10-0002']);

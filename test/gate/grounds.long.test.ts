@@ -96,5 +96,7 @@ test('the screens, the signed text and the evidence count the same grounds', asy
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   await fixture.migrate(0);
-  expect(await page('after')).toContain(line);
+  const after = await page('after');
+  expect(after).toContain(`${line}</li>`);
+  expect(after.match(/has tried no application/g)).toHaveLength(1);
 });

@@ -3,6 +3,7 @@
 import { dirname } from 'node:path';
 import { count, quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
+import { WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import { willExpose } from '../../migration/stage-status.ts';
 import { LATER_EFFECTS } from '../../plan-model/effects.ts';
@@ -318,6 +319,7 @@ export async function showMigrationResult(
     ...(result.advice ?? []).map(escapeControls),
     ...(check === null ? [] : [styles.bold(escapeControls(check.sentence)), ...check.problems.map(escapeControls)]),
     ...(check?.grounds?.sentences ?? []),
+    ...(check?.grounds?.statements ? [WHAT_A_STATEMENT_IS] : []),
     ...noteLines(await notesToShow(screen, check?.notes.filter(isNew) ?? [], result, options), styles),
     ...blockLines(result, styles).filter(isNew),
     ...skippedLines(result, styles),

@@ -53,7 +53,7 @@ test.each<[string, string, Content, Row, RegExp]>([
     /^exit 3.*a file of its own/,
   ],
   ['a DEK before its IV', 'deks', (encrypt) => Buffer.concat([encrypt(DEK), IV]), {}, /^exit 3.*a header or a trailer/],
-  ['a DEK in another encoding', 'deks', (encrypt) => encrypt(DEK), { encoding: 'hex' }, /^exit 3.*column encoding/],
+  ['a DEK in another encoding', 'deks', (encrypt) => encrypt(DEK), { encoding: 'hex' }, /^exit 3.*column "encoding"/],
   [
     'a padded DEK inside the devices',
     'deks',
