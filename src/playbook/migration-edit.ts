@@ -80,9 +80,10 @@ class Draft {
   }
 
   add(additions: readonly Addition[]): void {
-    // A choice that somebody has pasted and not chosen is not offered a second time.
+    // A choice that somebody has pasted, whether chosen or not, is not offered a second time.
     const present = new Set(this.lines.map((line) => line.trim()));
-    const added = additions.filter((addition) => !present.has(lineOf(addition, '')));
+    const isPresent = (addition: Addition): boolean => present.has(lineOf(addition, ''));
+    const added = additions.filter((addition) => !isPresent(addition) && !isPresent({ ...addition, isChoice: false }));
     const inSection = (name: Addition['section']) => added.filter(({ section }) => section === name);
     const sections = (['inputs', 'trust'] as const).filter((name) => inSection(name).length > 0);
     const missing = sections.filter((name) => this.#field(name) === undefined);

@@ -111,6 +111,19 @@ test('resume latest finds the paused run behind a newer one that is done', async
   expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
 });
 
+test('resume latest only names an older run that destroys keys', async () => {
+  const { cwd, piped } = await aFolder();
+  await piped('simulator fill classic --count 3 --prefix payments-');
+  const playbook = parse((await piped('playbooks classic-to-cloudhsm')).stdout);
+  playbook.each.push({ do: 'classic.delete-key', with: { key: `\${{ key }}` } });
+  writeFileSync(join(cwd, 'own.yaml'), stringify(playbook));
+  await startCli(['run', 'own.yaml', '--yes'], { cwd, signals: ctrlC(1) }).result;
+  const { run } = (await piped('status --json')).json;
+  await piped('run classic-to-cloudhsm --yes');
+  expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
+  expect((await piped(`status ${run} --json`)).json.state).toBe('paused');
+});
+
 test('Enter agrees only to what can be undone, also on simulated devices', async () => {
   const { cwd, piped } = await aFolder();
   await piped('simulator fill classic --count 1 --prefix payments-');
