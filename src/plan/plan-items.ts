@@ -39,7 +39,7 @@ import { withOwnIds } from './target/successor-ids.ts';
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
 export type PlanProgress = (count: number, total: number | null) => void;
 
-interface PlannedItems extends Omit<Candidates, 'candidates'> {
+export interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly items: readonly PlanItem[];
   readonly exposesPlaintext: boolean;
   readonly differences: readonly CountedDifference[];

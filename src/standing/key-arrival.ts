@@ -1,7 +1,7 @@
 /** Says where a run has left a key or its successor, and whether that is the same key. */
 import { isAlreadyThere, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import type { Locator } from '../keys/key-record.ts';
-import { namesakeOf } from '../ledger/run-facts.ts';
+import { namesakeOf } from '../ledger/arrival-facts.ts';
 import type { PlanDevice, PlanHead } from '../plan-model/model.ts';
 import { workOf } from '../plan-model/work.ts';
 

@@ -23,7 +23,7 @@ import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-m
 import { workOf } from '../../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { decideItems } from '../decide-items.ts';
-import type { MakePlanOptions } from '../make-plan.ts';
+import type { MakePlanOptions } from '../plan-options.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';
 import { routesOf } from '../steps/routes.ts';
 import { type PreviewOptions, previewContext } from '../steps/step-preview.ts';

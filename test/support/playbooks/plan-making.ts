@@ -1,5 +1,6 @@
 /** Makes plans with a source and a target of fake keys. Each test gets its own folder. */
-import { type MakePlanOptions, makePlan } from '../../../src/plan/make-plan.ts';
+import { makePlan } from '../../../src/plan/make-plan.ts';
+import type { MakePlanOptions } from '../../../src/plan/plan-options.ts';
 import type { Plan, PlanItem } from '../../../src/plan-model/model.ts';
 import { type FakeDevice, type FakeDeviceOptions, fakeDevice } from '../engine/fake-device.ts';
 import { aPlaybook } from './plan-playbook.ts';

@@ -68,7 +68,7 @@ export const GATEWAYS: Exceptions = {
   'src/gate/needs/applications.ts': 'step 2 has begun to watch the audit log of a device',
   'src/session/project/open-project.ts': 'the gate asks the audit log of a device, or counts a statement about trust',
   'src/plan/retirement/replaced-signers.ts': 'a plan destroys a key whose CSR may have no answer',
-  'src/plan/make-plan.ts': 'a plan retires keys that cannot be switched off',
+  'src/plan/plan-remarks.ts': 'a plan retires keys that cannot be switched off',
   'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
   'src/adapters/pkcs11/adapter.ts': 'the writer of runbooks comes with the jobs',
   'src/journal/run-store.ts': 'a command or a stored run names a database',

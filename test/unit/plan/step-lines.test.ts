@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { stepLine } from '../../../src/plan/make-plan.ts';
+import { stepLine } from '../../../src/plan/step-lines.ts';
 import { ACTIONS, anOutput, aPlaybook, aStep, literal, theKey } from '../../support/playbooks/plan-playbook.ts';
 
 const devices = new Map();

@@ -1,0 +1,58 @@
+/** Declares what the planner is given. */
+import type { BoundDevice } from '../device/adapter.ts';
+import type { FileStates } from '../device/built-in/file-states.ts';
+import type { OpenFolders } from '../gate/folder-pairs.ts';
+import type { KeyRecord } from '../keys/key-record.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import type { KeyList } from '../plan-model/key-list.ts';
+import type { Playbook } from '../playbook/model.ts';
+import type { PlanFindings } from './plan-findings.ts';
+import type { Limits, PlanProgress } from './plan-items.ts';
+import type { Pin } from './saved/pin.ts';
+import type { TrialMemory } from './wrapping/trials.ts';
+
+export interface MakePlanOptions {
+  readonly playbook: Playbook;
+  /** The resolved inputs, without secrets. */
+  readonly inputs: Readonly<Record<string, unknown>>;
+  /** Maps roles to open devices. */
+  readonly devices: ReadonlyMap<string, BoundDevice>;
+  /** Maps names to the SHA-256 of the approver's public key (SPKI), in hex. */
+  readonly approvers: Readonly<Record<string, string>>;
+  /** False: no key is used, so there are neither fingerprints nor check values (KCV). */
+  readonly fingerprint: boolean;
+  readonly version: string;
+  /** The results of earlier runs. Default: nothing. */
+  readonly ledger?: Ledger;
+  /** Narrows the playbook to these keys. */
+  readonly keyList?: KeyList | undefined;
+  /** True if the operator has set the input `prefix`, even if to the value of its default. */
+  readonly isPrefixGiven?: boolean;
+  readonly migration?: string | undefined;
+  /** The name of a device on which the plan must not switch off or destroy any key. */
+  readonly keepsKeysOn?: string | undefined;
+  /** Set if the plan may only do what a saved one has promised. */
+  readonly pin?: Pin | undefined;
+  readonly hold?: Limits['hold'];
+  readonly certificates?: Limits['certificates'];
+  /** The reason with which the operator overrides the gate. */
+  readonly override?: string | undefined;
+  /** Gets all keys of the source device, also those that the playbook does not select. */
+  readonly onInventory?: (keys: readonly KeyRecord[]) => void;
+  readonly openFolders?: OpenFolders;
+  readonly escrows?: readonly BoundDevice[];
+  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+  /** Looks at devices that the playbook does not name. Default: nothing. */
+  readonly lookAround?: () => Promise<PlanFindings>;
+  /** The results of the trials that earlier plans of the same command have made. */
+  readonly trials?: TrialMemory | undefined;
+  readonly fileStates?: FileStates | undefined;
+  /** True if keys will probably move, so that it pays to prepare their trials before they are known. */
+  readonly expectsMoves?: boolean;
+  /** True if the plan only finds the routes of the keys for a migration. */
+  readonly isSurvey?: boolean;
+  readonly now?: () => Date;
+  /** Default: 16 random bytes. */
+  readonly salt?: Uint8Array;
+  readonly onProgress?: PlanProgress;
+}
