@@ -3,12 +3,12 @@
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
-import { lacksStatement } from '../plan-model/causes.ts';
-import { type Dated, type KeyEntry, type KeyView, newer, type ObjectEntry, type Witness } from './entry.ts';
-import { FINDINGS, type Finding, isCleared } from './findings.ts';
+import type { ObjectEntry, Witness } from './entry.ts';
+import { isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';
-import { type CheckResult, notesOf, type RecordHead, type RecordLine, type StoredRecord } from './records.ts';
+import { notesOf, type RecordHead, type RecordLine, type StoredRecord } from './records.ts';
+import { addResult } from './result-facts.ts';
 
 /**
  * Only public objects have their digest in the name. The digest of a possible secret is salted, so it is not stable.
@@ -77,7 +77,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
     if (line.workedAt !== undefined) entry.noteWorking(line.workedAt);
     if (isComplete) entry.isCertified = line.isCertified;
     if (line.isTrustAnchor) entry.isTrustAnchor = true;
-    if (result !== undefined) addResult(ledger, { entry, view }, result, fact);
+    if (result !== undefined) addResult({ ledger, entry, view, result, fact });
     const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, at);
     if (recorded && locatorName(recorded) !== locatorName(view.locator)) hints.push({ key: view.locator, recorded });
   }
@@ -138,102 +138,4 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   // People who have written a migration for the way back have not swapped the devices by mistake.
   const isMeant = ledger.choicesOf(device.serial).some(({ to }) => others.some(({ name }) => name === to));
   return ledger.noteDevice(device, by, isMeant || !isReverse);
-}
-
-/** A converted file still needs the key that decrypted it, even if its row names another key now. */
-function isStillListed(ledger: Ledger, entry: KeyEntry, path: string, finding: Finding): boolean {
-  if (finding !== 'untried-data' && ledger.files.hasListedResult(path)) return true;
-  return ledger.filesOf(entry).some((file) => file.path === path);
-}
-
-const ALWAYS = (): boolean => true;
-
-function addResult(
-  ledger: Ledger,
-  { entry, view }: { readonly entry: KeyEntry; readonly view: KeyView },
-  result: CheckResult,
-  fact: Dated,
-): void {
-  const { finding, reason, cause, copy, file, decision } = result;
-  const [{ by, at }, { files }] = [fact, ledger];
-  entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
-  const { unused } = entry;
-  if (unused !== undefined && unused.by.run === result.removedStatement)
-    entry.unused = { ...unused, isRemoved: ALWAYS };
-  // This check replaces the one that may have seen these uses.
-  entry.noteUses(result.lost ?? []);
-  if (FINDINGS[finding].refutes && result.lost === undefined) entry.lose(by.devices, at);
-  const earlier = entry.arrivals.find(({ locator }) => locator.serial === copy?.serial);
-  if (copy !== undefined) {
-    const locator = compactLocator(copy);
-    const { fingerprint } = locator;
-    // The run that has imported the key into AWS KMS may be in another state directory.
-    const service = by.devices.find(({ serial, adapter }) => serial === copy.serial && adapter === 'kms');
-    if (service !== undefined && view.exportable) {
-      entry.service ??= { by, at, name: service.name };
-      ledger.hasServices = true;
-    }
-    const found = {
-      ...fact,
-      kind: service === undefined ? 'copy' : 'service-copy',
-      locator,
-      source: fingerprint,
-      isCompared: true,
-    } as const;
-    // The run that created the copy knows which differences were meant.
-    const known = earlier?.by.run && earlier.state !== 'deleted' ? earlier : found;
-    // A plan that found the copy has not recorded its name, and people can rename it.
-    const { label, id } = locator;
-    const isRenamed = known.kind === 'copy' && (known.locator.label !== label || known.locator.id !== id);
-    entry.arrive({
-      ...known,
-      locator: isRenamed ? { ...known.locator, label, id } : known.locator,
-      at,
-      state: 'holds',
-    });
-    if (fingerprint !== null) entry.compared = newer(entry.compared, { by, at, fingerprint });
-  }
-  // A later version has no run of its own, and shares the successor of its key.
-  const successor = entry.successor ?? (view.versionOf === undefined ? undefined : ledger.oldestOf(entry)?.successor);
-  if (successor !== undefined && FINDINGS[finding].hasSuccessor) {
-    entry.arrive({ ...successor, at, state: 'holds' });
-    entry.certificate = newer(entry.certificate, { by, at, isMissing: finding === 'uncertified' });
-  }
-  if (finding === 'other-format' || (finding !== 'replaced' && result.statement !== undefined))
-    entry.hasOtherFormat = true;
-  const isTrustOpen = finding === 'open-trust';
-  if (isTrustOpen || result.trustStatement !== undefined || (finding === 'replaced' && entry.trust?.isOpen))
-    entry.trust = newer(entry.trust, { by, at, isOpen: isTrustOpen, statement: result.trustStatement });
-  if (cause?.code === 'void-trust') entry.hasAmbiguousName = true;
-  if (cause?.code === 'expiry') entry.expiresAt = Date.parse(cause.at);
-  if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
-  if (finding === 'denied' && (entry.receipt?.at ?? 0) <= at) entry.receipt = undefined;
-  if (FINDINGS[finding].mayGo)
-    entry.outcomes = entry.outcomes.map((each) =>
-      each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
-    );
-  const conversion = file === undefined ? undefined : files.stateOf(file);
-  const isConvertedSince = conversion?.state === 'done' && conversion.at > at;
-  entry.untriedFile = finding === 'untried-data' && !isConvertedSince ? { by, at, finding, reason } : undefined;
-  // A run that only switches the key off does nothing for a file that needs it.
-  const isListed = file !== undefined && isStillListed(ledger, entry, files.pathOf(file), finding);
-  const runs = isListed ? [files.stateOf(file) ?? []].flat() : entry.outcomes;
-  const isDoneSince = (file !== undefined && !isListed) || runs.some((run) => run.state === 'done' && run.at > at);
-  // The ledger itself knows whether a statement is still missing.
-  const isWaiting = lacksStatement(cause) || isTrustOpen || finding === 'other-format';
-  const isObjecting = !isCleared(result) && !isDoneSince && !isWaiting;
-  entry.objection = isObjecting
-    ? {
-        by,
-        at,
-        finding,
-        reason,
-        cause,
-        lost: result.lost,
-        changed: result.changed,
-        blocked: result.blocked,
-        file,
-        needsNewStatement: result.needsNewStatement,
-      }
-    : undefined;
 }

@@ -7,21 +7,21 @@ import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
 import type { CutOver } from '../device/built-in/file-states.ts';
 import type { FileRow } from '../device/built-in/files-adapter.ts';
-import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { readHash } from '../keys/hmac-hash.ts';
-import { isKeyRef, isObjectClass, type KeyRecord, type Locator, locatorName, renamed } from '../keys/key-record.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../keys/key-record.ts';
 import { markText } from '../keys/run-mark.ts';
 import { whyNoStatement } from '../keys/statement.ts';
 import { pinnedDocument } from '../plan-model/digest.ts';
 import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plan-model/facts.ts';
-import { listedHashIn } from '../plan-model/key-list.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plan-model/model.ts';
 import { rewritesRequests } from '../plan-model/rewriting.ts';
 import { workOf } from '../plan-model/work.ts';
 import { provingUses } from '../proof/own-public-key.ts';
+import { addArrival } from './arrival-facts.ts';
 import type { Consent } from './current-migration.ts';
 import {
   type Arrival,
@@ -35,6 +35,7 @@ import {
   viewOf,
   type Witness,
 } from './entry.ts';
+import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
 import type { MovedManifest } from './moved-manifest.ts';
@@ -145,25 +146,6 @@ const LASTING: readonly Fact[] = [
   'result',
   'result-in-place',
 ];
-
-/** done: the run has finished the item. found: it had nothing to do, because the result was there. */
-type Ending = 'done' | 'found' | 'failed' | 'rolled-back' | 'left-out' | 'pending';
-
-function endingOf(stored: StoredItem): Ending {
-  const { state } = stored;
-  if (state === 'migrated' || state === 'replaced') return 'done';
-  if (state === 'failed' || state === 'needs-attention') return 'failed';
-  if (state !== 'skipped') return state;
-  return isAlreadyThere(stored) ? 'found' : 'left-out';
-}
-
-interface KeyItem {
-  readonly entry: KeyEntry;
-  readonly stored: StoredItem;
-  readonly record: KeyRecord;
-  readonly ending: Ending;
-  readonly fact: Dated;
-}
 
 interface RequestOutputs {
   readonly request?: string;
@@ -513,90 +495,23 @@ class RunFacts {
     return isBringing && !hasFailed && (ending === 'left-out' || entry.outcomes.length === 0);
   }
 
-  #addArrival({ entry, stored, record, ending, fact }: KeyItem): void {
+  #addArrival(item: KeyItem): void {
     const kind = ARRIVALS.find((each) => this.#has(each));
     if (kind === undefined) return;
-    const { serial } = record.locator;
-    const targets = this.#devicesOf(ARRIVALS.flatMap((each) => this.#linesOf(each))).filter(
-      (to) => to.serial !== serial,
-    );
-    // The plan has looked for a copy, and has found none that is complete.
-    if (
-      stored.item.action === 'move' &&
-      ending !== 'found' &&
-      (record.locator.fingerprint !== null || kind === 'successor')
-    )
-      entry.lose(targets, this.#plannedAt);
-    // The deletion has the time of the rollback. So it overrides runs that found the copy between this run and its
-    // rollback.
-    if (ending === 'rolled-back')
-      for (const to of targets)
-        entry.arrive({
-          ...fact,
-          kind,
-          locator: { ...entry.locator, serial: to.serial },
-          source: null,
-          isCompared: false,
-          state: 'deleted',
-        });
-    const arrived = targetKeyOf(stored)?.locator;
-    const target = targets.find((to) => arrived === undefined || to.serial === arrived.serial);
-    if (target === undefined) return;
-    const { run, isOver } = this.#record;
-    if (
-      this.#generating.has(stored.item.index) &&
-      (stored.state === 'needs-attention' || (ending === 'pending' && !isOver))
-    )
-      entry.generation = { run, serial: target.serial, isOver };
-    const isService = this.#linesOf('service-copy').some(({ device }) => device === target.name);
-    const isLost = ending === 'failed' && stored.wasMigrated;
-    // Material may have reached the service although the item needs attention.
-    if (isService && (ending === 'done' || ending === 'found' || stored.state === 'needs-attention')) {
-      if (entry.service === undefined || ending !== 'found')
-        entry.service = { by: fact.by, at: fact.at, name: target.name };
-      this.#ledger.hasServices = true;
-    } else if (ending === 'rolled-back' && entry.service?.name === target.name) entry.service = undefined;
-    if (ending !== 'found' && !isLost && (ending !== 'done' || arrived === undefined)) return;
-    const earlier = entry.arrivals.find(({ locator }) => locator.serial === target.serial);
-    const isReplaced =
-      arrived === undefined ? kind === 'successor' : (stored.target as { isReplaced?: true }).isReplaced;
-    // The run that created the key knows more about it. A successor is found only by its name, which proves nothing.
-    if (ending === 'found' && earlier?.state === 'holds' && (earlier.kind === 'successor') === (isReplaced === true)) {
-      if (!isReplaced) entry.arrive({ ...earlier, at: fact.at });
-      return;
-    }
-    const { fingerprint } = entry.mark?.by === this.#by ? entry.mark : { fingerprint: null };
-    const { result, strength } = stored.verification ?? {};
-    const { source } = stored.item;
-    const alias = this.#aliases.get(stored.item.index);
-    if (alias !== undefined && arrived !== undefined) fact.by.aliases?.set(onlyCopy(arrived.id), alias);
-    if (isService && source.kind === 'key' && source.newName?.label !== undefined)
-      fact.by.aliasLabels?.set(locatorName(record.locator), source.newName.label);
-    entry.arrive({
-      by: fact.by,
-      at: fact.at,
-      kind: isReplaced ? 'successor' : isService ? 'service-copy' : 'copy',
-      // A copy that the plan found has the material of its source, and usually its name.
-      locator: compactLocator(
-        arrived ?? {
-          ...(isReplaced ? namesakeOf(stored.item, record) : record.locator),
-          serial: target.serial,
-          fingerprint: isReplaced ? (stored.item.successor ?? null) : fingerprint,
-          uniqueId: undefined,
-        },
-        // Nothing else identifies a successor that has no fingerprint.
-        { keepsSample: isReplaced === true },
-      ),
-      source: fingerprint,
-      // A key service finds a copy by its name, so the plan has compared nothing there.
-      isCompared: ending === 'found' ? !isReplaced && !isService : result === 'same' && strength === 'strong',
-      state: isLost ? 'lost' : 'holds',
+    const { entry, stored, record, ending, fact } = item;
+    const receivers = this.#devicesOf(ARRIVALS.flatMap((each) => this.#linesOf(each)));
+    const arrival = addArrival(this.#ledger, item, {
+      kind,
+      targets: receivers.filter(({ serial }) => serial !== record.locator.serial),
+      serviceLines: this.#linesOf('service-copy'),
+      run: this.#record,
+      plannedAt: this.#plannedAt,
+      mayHaveGenerated: this.#generating.has(stored.item.index),
+      alias: this.#aliases.get(stored.item.index),
     });
-    if (isReplaced && record.versions !== undefined) entry.replacedVersion = record.versions.latest;
-    const listedHash = source.kind === 'key' ? listedHashIn(source) : undefined;
-    if (listedHash !== entry.listedHash && target.adapter === 'kms') entry.listedHash = listedHash;
-    if (isReplaced) this.#addRequest(entry, stored);
-    if (isReplaced && ending === 'done' && this.#has('certificate-request'))
+    if (arrival !== 'successor') return;
+    this.#addRequest(entry, stored);
+    if (ending === 'done' && this.#has('certificate-request'))
       entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
   }
 
@@ -713,19 +628,6 @@ class RunFacts {
       entry[field] = newer(entry[field], { by: fact.by, at, state, isOver: this.#record.isOver });
     }
   }
-}
-
-/** The name under which the plan has found the successor of a key. */
-export function namesakeOf(
-  { source, successorType, successorName }: StoredItem['item'],
-  { locator }: KeyRecord,
-): Locator {
-  const newName = source.kind === 'key' ? source.newName : undefined;
-  return {
-    ...renamed({ kind: 'key', device: '', locator, newName }).locator,
-    ...successorName,
-    type: successorType ?? locator.type,
-  };
 }
 
 const OUTCOMES: Readonly<Record<Ending, Outcome['state']>> = {
