@@ -21,7 +21,7 @@ export function delayOptimisation(nodeVersion: string): void {
   if (nodeVersion.startsWith('20.')) setFlagsFromString('--interrupt-budget=1000000');
 }
 
-/** Node.js brings its own modules compiled, but must compile them again after a flag has changed. So they come first. */
+/** Node.js brings its own modules compiled, but compiles them again after a flag has changed. So load them first. */
 export function loadUsualBuiltIns(): void {
   for (const name of ['child_process', 'crypto', 'fs/promises', 'os', 'readline', 'timers/promises', 'worker_threads'])
     process.getBuiltinModule(`node:${name}`);

@@ -5,8 +5,10 @@
 
 import type { KeyClass, KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
-import type { CreationRecord, CryptRequest, CryptResult, FillRequest, OtherObject } from './adapter.ts';
+import type { CreationRecord } from './action-call.ts';
+import type { OtherObject } from './other-object.ts';
 import type { SiteAnswer } from './receipts.ts';
+import type { CryptRequest, CryptResult, FillRequest } from './requests.ts';
 import type { Surroundings } from './twin.ts';
 
 export type Abilities = TestsLimits &

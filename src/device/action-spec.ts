@@ -3,7 +3,7 @@
  * through these types.
  */
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
-import type { Outputs } from './adapter.ts';
+import type { Outputs } from './action-call.ts';
 
 /**
  * How long an output stays valid. This decides what a resumed run does with the output. permanent: an object on the

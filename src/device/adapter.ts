@@ -12,18 +12,24 @@
  * process of their own.
  */
 
-import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator, ObjectClass } from '../keys/key-record.ts';
+import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../keys/key-record.ts';
 import type { Secret } from '../keys/secret.ts';
 import type { ObjectShape, ValueType } from '../schema/shape.ts';
 import type { Abilities } from './abilities.ts';
+import type { ActionCall, ActionResult, Expectation, Outputs, Violation } from './action-call.ts';
 import type { ActionSpec } from './action-spec.ts';
-import type { CertificateBond } from './certificate-owners.ts';
 import type { Conventions } from './conventions.ts';
+import type { Capabilities, DeviceDescription } from './description.ts';
+import type { OtherObject } from './other-object.ts';
 import type { RunbookWriter } from './runbook.ts';
 import type { TwinBuilder } from './twin.ts';
+
+export type { ActionCall, ActionResult, CreationRecord, Expectation, Mark, Outputs, Violation } from './action-call.ts';
+export type { Capabilities, DeviceDescription, Trust } from './description.ts';
+export type { OtherObject } from './other-object.ts';
+export type { CryptRequest, CryptResult, FillRequest, PairType } from './requests.ts';
 
 /**
  * Everything on which a step can carry out its action: a device with keys, or the files of a run. Every method rejects
@@ -92,35 +98,6 @@ export interface KeyDevice extends Device, Partial<Abilities> {
   answer(request: ChallengeRequest & { readonly challenge: Uint8Array }): Promise<boolean | null>;
 }
 
-/** An object of a device that is neither a secret key nor a half of a key pair. */
-export interface OtherObject {
-  /** other: keyferry does not know this kind of object. hidden: a part of the device that the login cannot see. */
-  readonly kind: ObjectClass | 'other' | 'hidden';
-  /** In hex. A data object has its application as its id. */
-  readonly id: string;
-  readonly label: string;
-  /** Names the object for people. */
-  readonly name: string;
-  /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before possible secrets. */
-  readonly digest: string | null;
-  /** For certificates: the SHA-256 of the certified public key (SPKI), in hex. */
-  readonly publicKey?: string;
-  /** For certificates that can be read. `lastDay` is the last day of the validity, for example 2031-05-03. */
-  readonly role?: { readonly isAuthority: boolean; readonly isSelfSigned: boolean; readonly lastDay: string };
-  /** The ids of the private keys that take the object along when they move. Empty if the object stands alone. */
-  readonly owners: readonly string[];
-  /** Names the same keys with their labels, because several keys can have one id. Absent: the ids are enough. */
-  readonly bonds?: readonly CertificateBond[];
-  /** For a certificate that stands alone: the public keys (SPKI, hex) whose private keys would take it along. */
-  readonly certifiedKeys?: readonly string[];
-  /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
-  readonly parts?: readonly string[];
-  /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */
-  readonly unlisted?: ObjectClass | 'other';
-  /** Says why the object has no digest, if the device does not simply hide its content. */
-  readonly problem?: string;
-}
-
 /** True if the device has listed its other objects, and no search for them has failed. */
 export const isWholeList = (objects: readonly OtherObject[] | null | undefined): boolean =>
   objects?.every(({ unlisted }) => unlisted === undefined) ?? false;
@@ -128,99 +105,6 @@ export const isWholeList = (objects: readonly OtherObject[] | null | undefined):
 /** True for certificates and public keys. The content of any other object may be a secret. */
 export const isPublicObject = ({ kind }: Pick<OtherObject, 'kind'>): boolean =>
   kind === 'certificate' || kind === 'public-key';
-
-export type Trust = 'simulated' | 'software' | 'hardware';
-
-export interface DeviceDescription {
-  readonly name: string;
-  readonly adapter: string;
-  readonly driver: string;
-  readonly trust: Trust;
-  /** True if `trust` is `software` only because the device does not say what it is. */
-  readonly mayBeHardware?: true;
-  /** Part of the plan's digest and of every locator, so a plan never runs on another device. */
-  readonly serial: string;
-  readonly label: string;
-  readonly manufacturer: string;
-  readonly model: string;
-  /** Empty for services without a version. */
-  readonly firmware: string;
-  readonly capabilities: Capabilities;
-  /** Set if the device knows fingerprints with one salt only, in hex. A plan with this device uses it. */
-  readonly salt?: string;
-  /** True if keys with the same name and without a fingerprint are versions, which their `uniqueId` tells apart. */
-  readonly keepsVersions?: true;
-  /** Set if the login sees only a part of the product: that part, as the end of "This check speaks only for". */
-  readonly scope?: string;
-  /** Sentences that people must read before they give the device up, about losses that no check can see. */
-  readonly lastWarnings?: readonly string[];
-  /** Only for a device on another host: the destination of ssh, and the versions there. */
-  readonly host?: { readonly name: string; readonly keyferry: string; readonly node: string };
-}
-
-export interface Capabilities {
-  /** keyferry's names of the wrapping mechanisms that both the device and keyferry support. */
-  readonly wrap: readonly string[];
-  readonly unwrap: readonly string[];
-  /**
-   * Mechanisms that only a trial can show to work: those that the device lists but could not prove alone, and the
-   * fallbacks of src/keys/wrap-mechanism.ts whose parts it has.
-   */
-  readonly fallbacks?: Readonly<Record<'wrap' | 'unwrap', readonly string[]>>;
-  readonly generate: readonly KeyType[];
-  readonly fingerprints: readonly FingerprintMethod[];
-  /**
-   * Maps each type of key to the fingerprint methods that work for it. A plan blocks keys of any other type, because
-   * nothing could compare them. Without this field, keyferry tries every method on every type.
-   */
-  readonly fingerprintsByType?: Readonly<Partial<Record<KeyType, readonly FingerprintMethod[]>>>;
-  /** The lengths, in bits, of the wrapping key pairs that the device can generate. Absent: 2048 to 4096. */
-  readonly wrappingBits?: readonly number[];
-  /** True if a wrapping key pair cannot be deleted, and expires instead. */
-  readonly wrappingKeysExpire?: true;
-  /** True if a deleted key stays on the device for some time, in which nobody can use it. */
-  readonly schedulesDeletion?: true;
-  /** True if no key can ever get the name of a deleted key. */
-  readonly keepsNames?: true;
-  /** For each algorithm of `crypt`: how many bytes of data the device can encrypt, or null if there is no limit. */
-  readonly ciphers?: Readonly<Partial<Record<DataCipherName, number | null>>>;
-  /** True if the device refuses a second object with the same id. */
-  readonly uniqueIds: boolean;
-  /** True if only the vendor's tool can switch off the uses of a key. */
-  readonly hasFixedUsage?: true;
-  /** True if the device refuses a second key with the same label. */
-  readonly hasUniqueLabels?: true;
-  /** True if applications and `find-key` cannot name a key by its label, so that manifests get its id. */
-  readonly needsKeyIds?: true;
-  /** True if the type of a key decides its uses, so that a copy may have other uses than its source. */
-  readonly hasNoUsageFlags?: true;
-  /** True if AES keys have no fingerprint, so that only a challenge between two devices can compare them. */
-  readonly needsChallenges?: true;
-  /** True if two devices of this adapter can compare secrets of the type `other` with a challenge of their own. */
-  readonly hasOwnChallenges?: true;
-  /** True if triple-DES keys decrypt, but do not encrypt, as in FIPS mode. */
-  readonly onlyDecryptsTripleDes?: true;
-  readonly sessions: number;
-  /** How many more keys fit, or null if the device does not say. */
-  readonly capacity: number | null;
-  /** How many more private and public keys fit, if the device has a limit of its own for them. */
-  readonly asymmetricCapacity?: number;
-  /**
-   * The settle rule: an object counts as absent if `reads` reads in a row do not find it. `intervalMs` is the pause
-   * between two reads.
-   */
-  readonly settle: { readonly reads: number; readonly intervalMs: number };
-  /**
-   * The quotas of the device: calls per second for each operation in `deviceCalls`. An operation that is not listed has
-   * no quota.
-   */
-  readonly rates: Readonly<Record<string, number>>;
-  /**
-   * Lower quotas that the device may have in place of `rates`. A run changes to such a quota when the device keeps
-   * refusing the operation. `refusals` has the native names of the errors for a call above a quota.
-   */
-  readonly lowerRates?: { readonly rates: Readonly<Record<string, number>>; readonly refusals: readonly string[] };
-}
 
 /** Returns the methods with which the device can fingerprint keys of this type. */
 export const fingerprintsFor = (
@@ -301,50 +185,6 @@ export const blockMechanism = (fact: string, advice?: string): Finding => ({
 /** Applies to steps without `timeout:`. */
 export const DEFAULT_TIMEOUT_MS = 120_000;
 
-export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
-  readonly action: string;
-  readonly args: Args;
-  /**
-   * For create actions: the result of `expect`, written to the journal before the call. The new object gets its marker
-   * as id.
-   */
-  readonly expectation?: Expectation;
-  /** The plan's salt. Fingerprints with this salt distinguish keys that share a name. */
-  readonly salt?: Uint8Array;
-  /**
-   * For create actions: the mark that the new object will carry, so that `KeyDevice.marked` finds the object without
-   * the journal.
-   */
-  readonly mark?: Mark;
-  /**
-   * The device refuses the call after this time, in seconds since the computer started. Another machine may then do
-   * this work. Set only if several machines can work on the run.
-   */
-  readonly until?: number | undefined;
-  /** How long the engine waits for the answer. Absent: DEFAULT_TIMEOUT_MS. */
-  readonly timeoutMs?: number;
-  /**
-   * For `reconcile`: the call was answered long ago, so its object cannot still be on its way. The device may look for
-   * it in a list that it has read a moment ago. A search for each of many thousand objects would never end.
-   */
-  readonly wasAnswered?: true;
-  /** With `wasAnswered`: the outputs of that answer, as the journal has them. */
-  readonly answer?: Outputs;
-}
-
-/**
- * Identifies an object that a run creates for itself, such as a wrapping key. Its id begins with the mark where
- * keyferry chooses the id.
- */
-export interface Mark {
-  /** Hex digits, derived from the run. */
-  readonly text: string;
-  /** True if the run deletes the object later. Then its label may carry the mark if the id cannot. */
-  readonly isTemporary: boolean;
-}
-
-export type Outputs = Readonly<Record<string, unknown>>;
-
 /** The output `remains` of a deletion after which the key is still on the device, until the device ends it. */
 export interface Remains {
   readonly key: KeyRef;
@@ -355,43 +195,10 @@ export interface Remains {
 export const remainsIn = ({ remains }: Outputs): Remains | undefined =>
   typeof remains === 'object' && remains !== null && 'fate' in remains ? (remains as Remains) : undefined;
 
-export interface ActionResult {
-  readonly outputs: Outputs;
-  /**
-   * Differences between what was asked and what the device did. The action counts as applied; the key or the run then
-   * fails.
-   */
-  readonly violations: readonly Violation[];
-}
-
-export interface Violation {
-  readonly code:
-    | 'attribute-mismatch'
-    | 'wrapping-key-widened'
-    | 'wrapping-key-not-local'
-    | 'wrapping-key-swapped'
-    | 'verification-failed';
-  readonly message: string;
-}
-
 export interface SourceFingerprint {
   readonly fingerprint: Fingerprint;
   readonly salt: Uint8Array;
 }
-
-/**
- * Written to the journal before an object is created, so that the object can be recognised after a crash.
- * marker: the unique id that the new object will have. Used if the playbook sets no id.
- * count: how many objects with this name existed before, and how many of them had the same fingerprint.
- * named: the same count for objects that are not keys, such as users.
- */
-export type Expectation =
-  | { readonly kind: 'marker'; readonly id: string }
-  | { readonly kind: 'count'; readonly locator: Locator; readonly named: number; readonly same: number }
-  | { readonly kind: 'named'; readonly name: string; readonly count: number };
-
-/** A call that has created something, as the journal knows it. */
-export type CreationRecord = Pick<ActionCall, 'expectation'> & Pick<ActionResult, 'outputs'>;
 
 /**
  * `already`: an object with the same name and fingerprint that exists before the call, or null. `outputs`: the action's
@@ -454,36 +261,6 @@ export interface ChallengeRequest {
   readonly kind: ChallengeKind;
   readonly data: Uint8Array;
 }
-
-export interface CryptRequest {
-  readonly key: KeyRef;
-  readonly direction: 'encrypt' | 'decrypt';
-  readonly algorithm: DataCipherName;
-  readonly iv: Uint8Array;
-  /** Additional authenticated data. Only for GCM. */
-  readonly aad: Uint8Array;
-  /**
-   * For CBC: whole blocks, which the device neither pads nor unpads. For GCM: everything, with the tag at the end of
-   * the ciphertext.
-   */
-  readonly data: Uint8Array;
-}
-
-/** `iv` is the IV that was used. Some devices choose the IV for GCM themselves. */
-export type CryptResult = Readonly<Record<'iv' | 'data', Uint8Array>>;
-
-export interface FillRequest {
-  readonly count: number;
-  readonly type: 'aes-128' | 'aes-192' | 'aes-256' | 'des3' | 'hmac-256' | 'hmac-384' | 'hmac-512' | PairType;
-  readonly prefix: string;
-  /** From 0 to 1: the share of non-exportable keys. */
-  readonly nonextractableShare: number;
-  /** True: each pair must get a certificate, or the request fails. Absent: the device decides. */
-  readonly certificates?: true | undefined;
-}
-
-/** Key pairs that a simulated device can generate as samples. */
-export type PairType = 'rsa-2048' | 'rsa-3072' | 'rsa-4096' | 'ec-p256' | 'ec-p384' | 'ec-p521';
 
 /** kit/contracts.ts has the actions of each contract. */
 export type ContractName = 'key-source' | 'key-target' | 'key-holder' | 'key-store' | 'key-generator' | 'kek-holder';

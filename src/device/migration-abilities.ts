@@ -2,10 +2,12 @@
  * Says which parts of a migration keyferry can do on which devices. Records name only the adapter of a device, so these
  * functions need nothing else.
  */
-import type { DeviceSettings } from './adapter.ts';
 import { type Conventions, changesFormat, type DeviceConventions } from './conventions.ts';
 
-export type DeviceKind = Pick<DeviceSettings, 'adapter' | 'extends'>;
+export interface DeviceKind {
+  readonly adapter: string;
+  readonly extends?: string | undefined;
+}
 
 const PKCS11_ADAPTERS: readonly string[] = ['pkcs11', 'luna-classic', 'cloudhsm', 'parcel'];
 

@@ -4,7 +4,7 @@
  */
 import type { Certificate } from '../formats/certificates/certificates.ts';
 import type { KeyClass, KeyRecord } from '../keys/key-record.ts';
-import type { DeviceDescription } from './adapter.ts';
+import type { DeviceDescription } from './description.ts';
 
 /**
  * Describes everything that a device holds besides its keys. Each adapter fills in the fields that its devices have.

@@ -3,8 +3,9 @@ import type { BoundDevice } from '../device/adapter.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { CertificateFolder } from './certificate-folder.ts';
 import { DeviceIndex } from './device-index.ts';
+import type { FileContext } from './file-context.ts';
 import type { OpenFolders } from './folder-pairs.ts';
-import type { FileContext, ListedData } from './listed-data.ts';
+import type { ListedData } from './listed-data.ts';
 import { TriedBackups } from './tried-backups.ts';
 
 export interface GateOptions extends FileContext {

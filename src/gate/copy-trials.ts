@@ -1,6 +1,6 @@
 /** Tries whether a copy of an old key reads the form of a listed file. */
 
-import type { FileForm } from '../device/built-in/files-adapter.ts';
+import type { FileForm } from '../device/built-in/described-files.ts';
 import { type DataCipherName, GCM_TAG_BYTES } from '../formats/encrypted-data/data-cipher.ts';
 import { type KeyType, usesIn } from '../keys/key-record.ts';
 import { WRAP_MECHANISMS } from '../keys/wrap-mechanism.ts';

@@ -8,7 +8,7 @@ import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { rollbacksOf } from '../ledger/way-back.ts';
 import type { CopyTrials, Trial } from './copy-trials.ts';
-import type { FileContext } from './listed-data.ts';
+import type { FileContext } from './file-context.ts';
 
 const OFF_THE_LIST = 'take it off the list and run migrate or reencrypt-data again';
 

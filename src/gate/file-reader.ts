@@ -5,7 +5,7 @@ import type { FileHistory } from '../device/built-in/file-states.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
 import { adviceFor, adviceForResult, lateWrite, wayToOldFile, whyMissing } from './file-advice.ts';
-import type { OwnedContext } from './listed-data.ts';
+import type { OwnedContext } from './file-context.ts';
 import { isMissing } from './unconverted-files.ts';
 
 /** A file has a key that reads it, or a cause for which it needs none, or it needs the key that is about to go. */

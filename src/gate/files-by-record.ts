@@ -4,14 +4,13 @@
  */
 
 import { requireFiles } from '../device/built-in/built-ins.ts';
-import type { OpenDevices } from '../device/built-in/connection.ts';
 import {
   type Encryption,
   earlierRecords,
   hasRecordedName,
   type ReencryptionRecord,
 } from '../device/built-in/file-record.ts';
-import type { FileStates } from '../device/built-in/file-states.ts';
+import type { FileStates, OpenDevices } from '../device/built-in/file-states.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { orNull } from '../errors/or-error.ts';
 import { labelWithoutVersion } from '../keys/key-name.ts';

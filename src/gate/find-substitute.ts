@@ -11,7 +11,7 @@ import { sameFingerprint } from '../keys/fingerprint.ts';
 import { neededUses } from '../keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
 import { UNSPENT_USES } from '../keys/restrictions.ts';
-import type { Arrival } from '../ledger/entry.ts';
+import type { Arrival } from '../ledger/facts.ts';
 import { FINDINGS, type Finding } from '../ledger/findings.ts';
 import type { KeyComparison } from '../proof/evidence.ts';
 import {

@@ -1,8 +1,7 @@
 /** Finds for each listed file of a key that is about to go another key that reads the file. */
 
-import type { BoundDevice } from '../device/adapter.ts';
 import { requireFiles } from '../device/built-in/built-ins.ts';
-import type { FileHistory, FileStates, ManifestRows } from '../device/built-in/file-states.ts';
+import type { FileHistory, ManifestRows } from '../device/built-in/file-states.ts';
 import { inOrder } from '../device/in-parallel.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';
 import { canReadData, type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
@@ -13,24 +12,13 @@ import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { adviceFor, otherListOf, wayToOldFile, whyMissing, whyNoSample } from './file-advice.ts';
+import type { FileContext, OwnedContext } from './file-context.ts';
 import { type FirstLook, firstLook, isReadByNewKey, type Reading, readingWithout } from './file-reader.ts';
 import { FilesByRecord } from './files-by-record.ts';
 import type { Copy } from './find-substitute.ts';
 import type { OldKey } from './old-key.ts';
 import { Samples } from './samples.ts';
 import { unconvertedFiles } from './unconverted-files.ts';
-
-export interface FileContext {
-  readonly ledger: Ledger;
-  /** Maps roles to open devices. */
-  readonly devices: ReadonlyMap<string, BoundDevice>;
-  /** The devices on which the gate tries files that a later migration has converted again. */
-  readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
-  /** The owner of a plan or a check. Without one, the gate observes each file again for each question. */
-  readonly fileStates?: FileStates | undefined;
-}
-
-export type OwnedContext = FileContext & { readonly owner: FileStates };
 
 /** `reason` is the end of a sentence about the key. `file` is absent if a whole manifest is in doubt. */
 interface FileNeed {

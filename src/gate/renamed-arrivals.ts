@@ -4,7 +4,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import { recogniseKey } from '../keys/recognise-key.ts';
-import type { Arrival } from '../ledger/entry.ts';
+import type { Arrival } from '../ledger/facts.ts';
 import type { FoundRename, Ledger } from '../ledger/ledger.ts';
 import { type Material, materialOf, provesMaterial, readIfThere, refOn, saltBytes } from '../proof/material.ts';
 import { DeviceIndex } from './device-index.ts';

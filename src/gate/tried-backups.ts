@@ -3,7 +3,7 @@ import type { BoundDevice } from '../device/adapter.ts';
 import { withoutTag } from '../device/serial-numbers.ts';
 import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import { locatorName } from '../keys/key-record.ts';
-import type { Arrival } from '../ledger/entry.ts';
+import type { Arrival } from '../ledger/facts.ts';
 import type { Folder } from '../ledger/folders.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { hasMaterial, saltBytes } from '../proof/material.ts';

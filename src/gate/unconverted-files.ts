@@ -4,7 +4,7 @@ import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import type { ListedFile } from '../ledger/listed-files.ts';
-import type { OwnedContext } from './listed-data.ts';
+import type { OwnedContext } from './file-context.ts';
 
 export interface UnconvertedFile {
   readonly file: ListedFile;

@@ -5,7 +5,7 @@ import type { Fingerprint } from '../keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, renamed } from '../keys/key-record.ts';
 import { listedHashIn } from '../plan-model/key-list.ts';
 import type { PlanDevice, PlanStepLine } from '../plan-model/model.ts';
-import type { Arrival } from './entry.ts';
+import type { Arrival } from './facts.ts';
 import type { KeyItem } from './item-ending.ts';
 import type { Ledger } from './ledger.ts';
 

@@ -5,7 +5,7 @@
  */
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
-import type { Arrival, Dated, Mark, Outcome, UnusedStatement } from './entry.ts';
+import type { Arrival, Dated, Mark, Outcome, UnusedStatement } from './facts.ts';
 
 /** `key` is the locator of the key to which the row belongs. */
 export interface Column<Value> {

@@ -1,7 +1,8 @@
 /** Says how an item of a run has ended, in the terms that the ledger needs. */
 import { isAlreadyThere, type StoredItem } from '../journal/journal.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
-import type { Dated, KeyEntry } from './entry.ts';
+import type { KeyEntry } from './entry.ts';
+import type { Dated } from './facts.ts';
 
 /** done: the run has finished the item. found: it had nothing to do, because the result was there. */
 export type Ending = 'done' | 'found' | 'failed' | 'rolled-back' | 'left-out' | 'pending';

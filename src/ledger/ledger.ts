@@ -10,6 +10,7 @@ import type { BoundDevice, OtherObject } from '../device/adapter.ts';
 import { isPublicObject } from '../device/adapter.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
 import { canSwitchOffKeys } from '../device/migration-abilities.ts';
+import type { KeyferryError } from '../errors/keyferry-error.ts';
 import { withoutBackupMark } from '../keys/backup-mark.ts';
 import { ByName } from '../keys/by-name.ts';
 import { fingerprintOf } from '../keys/fingerprint.ts';
@@ -20,21 +21,12 @@ import { isAbout, publishRenames, type Rename, Renames } from '../keys/renames.t
 import { addTo, groupBy } from '../lists-by-key.ts';
 import { namedKey } from '../plan-model/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
-import {
-  type Dated,
-  FactTable,
-  KeyEntry,
-  type KeyView,
-  type LoggedStatement,
-  type NamedDevice,
-  type ObjectEntry,
-  type Witness,
-} from './entry.ts';
+import { FactTable, KeyEntry, type KeyView, type ObjectEntry } from './entry.ts';
+import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
-import type { OtherComputers } from './other-computers.ts';
 import { NO_PROJECT, type Project } from './project.ts';
-import type { Grounds } from './records.ts';
+import type { CheckedObject, CheckResult, Grounds, RecordHead, StoredRecord } from './records.ts';
 import { isSigner, isTrustedDirectly } from './trust-rule.ts';
 
 /** A device whose keys runs or checks have read. */
@@ -70,6 +62,21 @@ export interface CheckSummary extends Dated {
 
 export type FoundRename = Omit<Rename, 'at'>;
 
+/** The records of the other computers that share a database with this one. other-computers.ts implements it. */
+export interface SharedRecords {
+  readonly problem: KeyferryError | undefined;
+  records(onError: (error: unknown) => undefined): Promise<readonly StoredRecord[]>;
+  against(key: Locator, seenAt?: number): Promise<readonly Pick<CheckResult, 'finding' | 'reason'>[]>;
+  refresh(): Promise<void>;
+  publish(): Promise<void>;
+  beginCheck(ledger: Ledger, serial: string, dismissed: string | undefined): void;
+  endCheck(
+    ledger: Ledger,
+    head: RecordHead,
+    objects: readonly CheckedObject[],
+  ): Promise<{ readonly head: RecordHead; readonly objects: readonly CheckedObject[] }>;
+}
+
 export class Ledger {
   /** Runs whose journals cannot be read. What they did is not known here. */
   readonly unreadable: string[] = [];
@@ -96,7 +103,7 @@ export class Ledger {
   /** Add the stored renames before the first run. */
   readonly renames = new Renames();
   /** Set if the state directory shares a database with other computers. */
-  others: OtherComputers | undefined;
+  others: SharedRecords | undefined;
   /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
   firstReadings: ReadonlyMap<string, number> = new Map();
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();

@@ -5,7 +5,8 @@
 
 import { existsSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
-import type { FileRow, FilesAdapter } from '../device/built-in/files-adapter.ts';
+import type { FileRow } from '../device/built-in/described-files.ts';
+import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { orNull } from '../errors/or-error.ts';
 import type { PlanHead } from '../plan-model/model.ts';
 import { FileNames, listedPath } from '../storage/file-names.ts';

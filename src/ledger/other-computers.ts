@@ -15,8 +15,9 @@ import { groupBy } from '../lists-by-key.ts';
 import { ledgerKindOf, SHARED_ANSWERS } from '../storage/state-records.ts';
 import { ExaminedFiles } from './examined-files.ts';
 import { type Finding, isCleared } from './findings.ts';
-import type { Ledger } from './ledger.ts';
+import type { Ledger, SharedRecords } from './ledger.ts';
 import {
+  type CheckedObject,
   type CheckResult,
   type ListedObject,
   notesOf,
@@ -51,9 +52,8 @@ const isCheck = (name: string): boolean => ledgerKindOf(name) === 'check';
 const FRESH_MS = 250;
 
 type Exchange = (options: { readonly waits: boolean }) => Promise<void>;
-type CheckedObject = ListedObject & { readonly result: CheckResult };
 
-export class OtherComputers {
+export class OtherComputers implements SharedRecords {
   /** Set if the findings of the other computers are not known, or not up to date. */
   problem: KeyferryError | undefined;
   readonly #home: string;

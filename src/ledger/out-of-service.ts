@@ -3,7 +3,20 @@
  * that it is unused. The waiting time, rollbacks, the screens and the gate all ask here, so that a guard holds for both
  * kinds of keys.
  */
-import type { Dated, KeyEntry, SwitchOff } from './entry.ts';
+import type { Arrival, Dated, SwitchOff, UnusedStatement } from './facts.ts';
+import type { Finding } from './findings.ts';
+
+/** The facts of a `KeyEntry` that concern its retirement. */
+interface Retiring {
+  readonly arrivals: readonly Arrival[];
+  readonly encryption?: SwitchOff | undefined;
+  readonly decryption?: SwitchOff | undefined;
+  readonly foundOff?: readonly SwitchOff[] | undefined;
+  readonly unused?: UnusedStatement | undefined;
+  readonly workedAt?: number | undefined;
+  readonly destroyed?: Dated | undefined;
+  readonly objection?: { readonly finding: Finding } | undefined;
+}
 
 export interface OutOfService extends Dated {
   readonly how: 'switched-off' | 'stated';
@@ -19,7 +32,7 @@ export interface OutOfService extends Dated {
  * Returns undefined before step 2, after its rollback, if people have removed their statement, and if the key was seen
  * working since.
  */
-export function outOfService(entry: KeyEntry | undefined): OutOfService | undefined {
+export function outOfService(entry: Retiring | undefined): OutOfService | undefined {
   if (entry === undefined) return undefined;
   const { unused } = entry;
   const isStated = unused !== undefined && !unused.isWithdrawn && !hasRemovedStatement(entry);
@@ -36,7 +49,7 @@ export function outOfService(entry: KeyEntry | undefined): OutOfService | undefi
 }
 
 /** Nobody knows how long a key has worked after it was seen working, so only the next step 2 starts a new wait. */
-function switchOffInForce(entry: KeyEntry): SwitchOff | undefined {
+function switchOffInForce(entry: Retiring): SwitchOff | undefined {
   const { decryption, workedAt = 0, foundOff = [] } = entry;
   if (decryption === undefined || decryption.state === 'restored') return undefined;
   if (decryption.at >= workedAt) return decryption;
@@ -47,17 +60,17 @@ function switchOffInForce(entry: KeyEntry): SwitchOff | undefined {
 }
 
 /** A destroyed key keeps the statement on which it was destroyed. */
-export function hasRemovedStatement({ unused, destroyed }: KeyEntry): boolean {
+export function hasRemovedStatement({ unused, destroyed }: Retiring): boolean {
   return unused !== undefined && destroyed === undefined && unused.isRemoved();
 }
 
 /** A slow clock can date step 2 before step 1, or before the key got its first copy or successor. */
-function earliestStart(entry: KeyEntry): number {
+function earliestStart(entry: Retiring): number {
   const { encryption } = entry;
   return Math.max(firstArrival(entry), encryption?.state === 'off' ? encryption.at : 0);
 }
 
-function firstArrival({ arrivals }: KeyEntry): number {
+function firstArrival({ arrivals }: Retiring): number {
   // An arrival that seems to lie in the future had a fast clock, and says nothing about step 2.
   const times = arrivals.flatMap(({ by }) => by.plannedAt ?? []).filter((at) => at <= Date.now());
   return times.length === 0 ? 0 : Math.min(...times);

@@ -5,7 +5,8 @@
  */
 import { type KeyRecord, usesIn } from '../keys/key-record.ts';
 import { originOf, type PairProof, provingUses } from '../proof/own-public-key.ts';
-import { type Dated, type KeyEntry, type NamedDevice, newer, viewOf } from './entry.ts';
+import { type KeyEntry, newer, viewOf } from './entry.ts';
+import type { Dated, NamedDevice } from './facts.ts';
 import type { Ledger } from './ledger.ts';
 import { type RecordLine, writeRecord } from './records.ts';
 

@@ -5,10 +5,10 @@ import type { KeyDevice } from '../device/adapter.ts';
 import type { KeyRecord } from '../keys/key-record.ts';
 import type { Rename } from '../keys/renames.ts';
 import type { CurrentMigration } from './current-migration.ts';
+import type { NamedDevice } from './facts.ts';
 import type { Reading } from './first-reading.ts';
 import type { TrustRecord } from './trust-record.ts';
 import type { RecordedUse, UsageRecord } from './usage-record.ts';
-import type { Sighting } from './working-again.ts';
 
 export interface Project {
   /** This is another list after each change of their files. */
@@ -38,3 +38,10 @@ export const NO_PROJECT: Project = {
     return null;
   },
 };
+
+export interface Sighting {
+  readonly device: NamedDevice;
+  readonly keys: readonly KeyRecord[];
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+}

@@ -3,7 +3,8 @@
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
-import type { ObjectEntry, Witness } from './entry.ts';
+import type { ObjectEntry } from './entry.ts';
+import type { Witness } from './facts.ts';
 import { isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';

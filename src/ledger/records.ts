@@ -26,7 +26,8 @@ import {
   statePath,
 } from '../storage/state-records.ts';
 import { createPrivateFolder, fileError, inBlocks, pathExists, writeWholeFile } from '../storage/write-file.ts';
-import type { Decision, KeyView, NamedDevice } from './entry.ts';
+import type { Decision, KeyView } from './entry.ts';
+import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
 const FORMAT = STATE_RECORDS.check.version;
@@ -294,3 +295,5 @@ export interface TakenUses {
   readonly keys: number;
   readonly names: readonly string[];
 }
+
+export type CheckedObject = ListedObject & { readonly result: CheckResult };

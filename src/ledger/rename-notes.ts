@@ -3,7 +3,7 @@ import { quantity } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { inWords, type Locator, locatorName } from '../keys/key-record.ts';
 import { groupBy } from '../lists-by-key.ts';
-import type { NamedDevice } from './entry.ts';
+import type { NamedDevice } from './facts.ts';
 import type { Ledger } from './ledger.ts';
 import { rollbacksOf, switchingRuns } from './way-back.ts';
 

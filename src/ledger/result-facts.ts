@@ -1,7 +1,8 @@
 /** Turns the result of a check for one key into facts of the ledger. */
 import { compactLocator } from '../keys/compact-record.ts';
 import { lacksStatement } from '../plan-model/causes.ts';
-import { type Dated, type KeyEntry, type KeyView, newer } from './entry.ts';
+import { type KeyEntry, type KeyView, newer } from './entry.ts';
+import type { Dated } from './facts.ts';
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';

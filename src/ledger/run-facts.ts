@@ -5,8 +5,8 @@
 
 import { existsSync } from 'node:fs';
 import type { Fact } from '../device/action-spec.ts';
+import type { FileRow } from '../device/built-in/described-files.ts';
 import type { CutOver } from '../device/built-in/file-states.ts';
-import type { FileRow } from '../device/built-in/files-adapter.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { lossesIn } from '../keys/allowed-losses.ts';
 import { compactLocator, onlyCopy, sharedText } from '../keys/compact-record.ts';
@@ -23,18 +23,8 @@ import { workOf } from '../plan-model/work.ts';
 import { provingUses } from '../proof/own-public-key.ts';
 import { addArrival } from './arrival-facts.ts';
 import type { Consent } from './current-migration.ts';
-import {
-  type Arrival,
-  type Dated,
-  isOff,
-  type KeyEntry,
-  newer,
-  type Outcome,
-  type SwitchOff,
-  type UnusedStatement,
-  viewOf,
-  type Witness,
-} from './entry.ts';
+import { isOff, type KeyEntry, newer, viewOf } from './entry.ts';
+import type { Arrival, Dated, Outcome, SwitchOff, UnusedStatement, Witness } from './facts.ts';
 import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';

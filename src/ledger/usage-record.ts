@@ -11,7 +11,7 @@ import type { LoggedUse, LogMark, LogsUse } from '../device/abilities.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { withLock } from '../storage/lock.ts';
 import { STATE_RECORDS } from '../storage/state-records.ts';
-import type { LoggedStatement } from './entry.ts';
+import type { LoggedStatement } from './facts.ts';
 import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 

@@ -3,7 +3,8 @@
  * but cannot be copied with its uses or read the file. This file names the rollbacks that let the work go on.
  */
 import { type Locator, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
-import type { KeyEntry, KeyView, SwitchOff } from './entry.ts';
+import type { KeyEntry, KeyView } from './entry.ts';
+import type { SwitchOff } from './facts.ts';
 import type { Finding } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';

@@ -2,8 +2,9 @@
 import { quantity } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { type KeyRecord, shownName, usesIn } from '../keys/key-record.ts';
-import { isOff, type KeyView, type NamedDevice, viewOf } from './entry.ts';
+import { isOff, type KeyView, viewOf } from './entry.ts';
 import type { Ledger } from './ledger.ts';
+import type { Sighting } from './project.ts';
 import { writeRecord } from './records.ts';
 
 export const worksAgain = (key: KeyRecord | KeyView, ledger: Ledger): boolean =>
@@ -12,13 +13,6 @@ export const worksAgain = (key: KeyRecord | KeyView, ledger: Ledger): boolean =>
 export function workingAgainNote(device: string, keys: readonly (KeyRecord | KeyView)[]): string {
   const which = `${quantity(keys.length, 'retired key')} (${firstNames(keys.map(shownName), 3)})`;
   return `Somebody has switched on ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
-}
-
-export interface Sighting {
-  readonly device: NamedDevice;
-  readonly keys: readonly KeyRecord[];
-  /** Milliseconds since the epoch. */
-  readonly at: number;
 }
 
 /** The record is a refusal. It names no other device, so it denies no copy. */

@@ -5,7 +5,8 @@ import type { KeyList } from '../plan-model/key-list.ts';
 import { deviceOpener, namedDevice, openDevices } from '../session/devices/open-devices.ts';
 import { readDevices } from '../session/project/read-devices.ts';
 import { playbookOf } from './playbook-changes.ts';
-import type { Stage, Work } from './stage.ts';
+import type { Stage } from './stage.ts';
+import type { Work } from './work.ts';
 
 /** Two names can stand for one token, and the new device must not get the exportable copies by mistake. */
 export async function requireEscrowDevice({ caller, migration, options }: Work): Promise<void> {

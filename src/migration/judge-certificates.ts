@@ -25,7 +25,7 @@ import { readDevices } from '../session/project/read-devices.ts';
 import { ledgerIn } from '../session/project/read-ledger.ts';
 import { withRetry } from '../workflows/calls/retry.ts';
 import { systemClock } from '../workflows/clock.ts';
-import type { Work } from './stage.ts';
+import type { Work } from './work.ts';
 
 type Judgements = Map<string, JudgedCertificate>;
 type Renaming = Replacement & { readonly newName: NewName | undefined };

@@ -4,7 +4,7 @@ import { keys as counted } from '../encoding/quantities.ts';
 import { firstNames } from '../encoding/wording.ts';
 import { applicationName } from '../keys/application-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName, shownName } from '../keys/key-record.ts';
-import type { Arrival } from '../ledger/entry.ts';
+import type { Arrival } from '../ledger/facts.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { isPreparedKey } from '../ledger/prepared-keys.ts';
 import { rollbacksOf } from '../ledger/way-back.ts';

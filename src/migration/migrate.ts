@@ -24,14 +24,14 @@ import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed } from './listed-objects.ts';
 import { type MigrationDraft, missingSignatures, partsOf, partsOfPlan, planMigration } from './plan-migration.ts';
-import type { GivenConsents } from './planned-stages.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, interruptedParts, type MigrationResult, type Parts, planToConfirm } from './result.ts';
 import { keepCertificates, makeFoldersOfBlocked, runStages } from './run-stages.ts';
 import type { SavedPlan } from './saved-plan.ts';
 import { sharingStages } from './sharing.ts';
-import type { MigrationOptions } from './stage.ts';
+import type { GivenConsents } from './stage-status.ts';
+import type { MigrationOptions } from './work.ts';
 
 export interface MigrateOptions extends MigrationOptions, GivenConsents {
   /** Every plan file with another digest is refused. */

@@ -1,5 +1,5 @@
 /** Recognises an unfinished conversion whose plan no longer fits its files or their rows. */
-import type { FileRow } from '../device/built-in/files-adapter.ts';
+import type { FileRow } from '../device/built-in/described-files.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { operatorError } from '../errors/or-error.ts';
 import { loadFileJob } from '../session/project/file-job.ts';

@@ -12,11 +12,12 @@ import { ledgerIn } from '../session/project/read-ledger.ts';
 import { mergeTasks, type Task } from '../standing/tasks.ts';
 import { type FoundStages, fileStages, findKeyStages, otherStages } from './find-stages.ts';
 import type { PlanDraft } from './plan-draft.ts';
-import { type GivenConsents, PlannedStages } from './planned-stages.ts';
+import { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
 import { followedBy, type Parts, remedied } from './result.ts';
 import type { SavedPlan } from './saved-plan.ts';
 import { byReason, type FileKnowledge, givenInputs, type Stage } from './stage.ts';
+import type { GivenConsents } from './stage-status.ts';
 import { optionTasks, StageTasks } from './stage-tasks.ts';
 
 interface Sources {

@@ -19,14 +19,15 @@ import {
   type Stage,
   type StageConsent,
 } from './stage.ts';
-import { amountOf, awaitsRecipient, expectsWork, isBlocked, type StageStatus, willExpose } from './stage-status.ts';
-
-/** The options with which the operator has consented. */
-export interface GivenConsents {
-  readonly allowPlaintext: boolean;
-  /** Says that the applications change to the new keys, so that re-encrypted files take the place of the old ones. */
-  readonly cutOver: boolean;
-}
+import {
+  amountOf,
+  awaitsRecipient,
+  expectsWork,
+  type GivenConsents,
+  isBlocked,
+  type StageStatus,
+  willExpose,
+} from './stage-status.ts';
 
 export class PlannedStages {
   readonly #work: OpenMigration;

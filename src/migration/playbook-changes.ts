@@ -10,7 +10,8 @@ import { parsePlaybookDocument } from '../playbook/parse-playbook.ts';
 import { isRetiring, STAGES, type StageName } from '../playbook/stages.ts';
 import { editedCopies, readPlaybook } from '../session/project/named-playbook.ts';
 import { adaptersNamed } from '../session/project/read-devices.ts';
-import type { StagePlaybook, Work } from './stage.ts';
+import type { StagePlaybook } from './stage.ts';
+import type { Work } from './work.ts';
 
 type Fields = Readonly<Record<string, Json>>;
 

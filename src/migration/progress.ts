@@ -30,7 +30,8 @@ import { isOver } from '../standing/run-record.ts';
 import type { RunResult } from '../workflows/engine.ts';
 import { hasCorrectedRows, hasTouchedFiles } from './outdated-run.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { givenInputs, type MigrationOptions, type Work } from './stage.ts';
+import { givenInputs } from './stage.ts';
+import type { MigrationOptions, Work } from './work.ts';
 
 export interface OpenMigration extends Work {
   readonly from: DeviceSettings;

@@ -12,8 +12,9 @@ import { mergeTasks, type Task, type TaskKind } from '../standing/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import type { FoundStages } from './find-stages.ts';
 import { isListed } from './listed-objects.ts';
-import type { GivenConsents, PlannedStages } from './planned-stages.ts';
+import type { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
+import type { GivenConsents } from './stage-status.ts';
 import { awaitsRecipient } from './stage-status.ts';
 import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
 

@@ -39,16 +39,9 @@ import {
   planToConfirm,
   remedied,
 } from './result.ts';
-import {
-  givenInputs,
-  type MigrationOptions,
-  planStage,
-  readStage,
-  runStage,
-  type Stage,
-  stageDocument,
-} from './stage.ts';
+import { givenInputs, planStage, readStage, runStage, type Stage, stageDocument } from './stage.ts';
 import { statedKeys } from './statements.ts';
+import type { MigrationOptions } from './work.ts';
 
 export interface RetireOptions extends MigrationOptions {
   /** Absent: the first step that some key still needs. */

@@ -6,7 +6,8 @@ import type { RunResult } from '../workflows/engine.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import type { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
-import { givenInputs, releaseKeys, runStage, type Stage, type Work } from './stage.ts';
+import { givenInputs, releaseKeys, runStage, type Stage } from './stage.ts';
+import type { Work } from './work.ts';
 
 /** A run has not ended well, or a stage lacks the signatures in `tasks`. */
 interface Stop {

@@ -37,8 +37,9 @@ import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { requireKeepsKeys } from './playbook-changes.ts';
 import { UNLISTED } from './progress.ts';
 import { keysOfUsers, sharingStage } from './sharing.ts';
-import type { Explained, MigrationOptions, Stage, Work } from './stage.ts';
+import type { Explained, Stage } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
+import type { MigrationOptions, Work } from './work.ts';
 
 /** A list with thousands of changed rows has one cause, which the first rows show. */
 const MAX_CHANGES = 10;

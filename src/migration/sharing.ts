@@ -5,7 +5,8 @@ import { addTo } from '../lists-by-key.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys } from './progress.ts';
-import type { Stage, Work } from './stage.ts';
+import type { Stage } from './stage.ts';
+import type { Work } from './work.ts';
 
 /** The keys come from a check, so that a key is shared only if it is proven to be the copy or the successor. */
 export function keysOfUsers(objects: readonly CheckedObject[]): ReadonlyMap<string, readonly Locator[]> {

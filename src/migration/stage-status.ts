@@ -50,3 +50,10 @@ export const willExpose = (status: { readonly stage: string; readonly exposesPla
 /** Returns the number of items that the stage will probably process. */
 export const amountOf = ({ state, summary, waitingMessages }: StageStatus): number =>
   state === 'later' ? summary.total - summary.skip + waitingMessages - summary.duplicate : summary.move;
+
+/** The options with which the operator has consented. */
+export interface GivenConsents {
+  readonly allowPlaintext: boolean;
+  /** Says that the applications change to the new keys, so that re-encrypted files take the place of the old ones. */
+  readonly cutOver: boolean;
+}

@@ -9,8 +9,8 @@ import type { Plan, PlanItem } from '../plan-model/model.ts';
 import { isConverting } from '../playbook/stages.ts';
 import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../standing/command-tasks.ts';
 import type { Task } from '../standing/tasks.ts';
-import type { GivenConsents } from './planned-stages.ts';
 import type { Stage } from './stage.ts';
+import type { GivenConsents } from './stage-status.ts';
 import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
 
 /** Each row has the cause of a block, and the task that asks for the input. */

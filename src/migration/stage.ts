@@ -29,36 +29,13 @@ import { inputsOf, type Migration } from '../playbook/migration-file.ts';
 import type { Playbook } from '../playbook/model.ts';
 import { isRetiring, type StageName } from '../playbook/stages.ts';
 import type { StageDocument } from '../report/documents.ts';
-import type { Caller, SessionOptions } from '../session/caller.ts';
 import { bindPlaybook } from '../session/runs/bound-playbook.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../session/runs/ready-run.ts';
-import { type Follow, start } from '../session/runs/start-run.ts';
+import { start } from '../session/runs/start-run.ts';
 import type { Task } from '../standing/tasks.ts';
 import type { RunResult } from '../workflows/engine.ts';
-import type { EscrowGaps } from './escrow-gaps.ts';
 import { type StageStatus, stageStatus } from './stage-status.ts';
-
-export interface MigrationOptions extends SessionOptions {
-  /** The path of the migration's file. */
-  readonly migration: string;
-  readonly wave?: string | undefined;
-  /** The path of a plan file. The command then does only what that file has promised. */
-  readonly plan?: string | undefined;
-  readonly dryRun: boolean;
-  readonly concurrency?: number | undefined;
-  /** True if the document of each stage lists every item. */
-  readonly items?: boolean;
-}
-
-/** Everything that the stages of one command share. */
-export interface Work {
-  readonly caller: Caller;
-  readonly migration: Migration;
-  readonly options: MigrationOptions;
-  readonly follow: Follow;
-  /** Only if the migration has an escrow device. */
-  readonly escrowGaps?: EscrowGaps | undefined;
-}
+import type { Work } from './work.ts';
 
 export interface Stage {
   readonly name: StageName;

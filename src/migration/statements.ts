@@ -4,7 +4,8 @@ import { namesAndMore } from '../encoding/wording.ts';
 import { locatorName } from '../keys/key-record.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { type Listing, statementOf } from '../plan-model/key-list.ts';
-import { givenInputs, type Stage, type Work } from './stage.ts';
+import { givenInputs, type Stage } from './stage.ts';
+import type { Work } from './work.ts';
 
 /** The approvers sign a text with this many statements. The plan has the statement of each key. */
 const QUOTED_STATEMENTS = 10;

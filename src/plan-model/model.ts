@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice, Trust } from '../device/adapter.ts';
-import type { FileRow } from '../device/built-in/files-adapter.ts';
+import type { FileRow } from '../device/built-in/described-files.ts';
 import type { Difference } from '../keys/differences.ts';
 import type { Fingerprint } from '../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type RecordedKey, shownName } from '../keys/key-record.ts';

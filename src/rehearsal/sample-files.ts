@@ -6,7 +6,7 @@ import { createCipheriv, createHash, randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
-import type { ManifestRow } from '../device/built-in/files-adapter.ts';
+import type { ManifestRow } from '../device/built-in/described-files.ts';
 import type { TwinKey } from '../device/twin.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
 import { formsOfKey, formsOfName } from '../keys/key-name.ts';

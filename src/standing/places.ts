@@ -4,7 +4,8 @@
  */
 
 import { isPublicObject } from '../device/adapter.ts';
-import type { KeyEntry, ObjectEntry, Outcome } from '../ledger/entry.ts';
+import type { KeyEntry, ObjectEntry } from '../ledger/entry.ts';
+import type { Outcome } from '../ledger/facts.ts';
 import { FINDINGS } from '../ledger/findings.ts';
 import type { Ledger, ReadDevice } from '../ledger/ledger.ts';
 import { objectName } from '../ledger/record-facts.ts';

@@ -2,7 +2,8 @@
 
 import { DAY_MS } from '../gate/waiting-time.ts';
 import { DECRYPTING, ENCRYPTING, type Usage } from '../keys/key-record.ts';
-import { isOff, type KeyEntry, type KeyView, type SwitchOff } from '../ledger/entry.ts';
+import { isOff, type KeyEntry, type KeyView } from '../ledger/entry.ts';
+import type { SwitchOff } from '../ledger/facts.ts';
 import { outOfService } from '../ledger/out-of-service.ts';
 
 export type RetirementStep = 1 | 2 | 3;

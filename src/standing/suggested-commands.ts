@@ -2,7 +2,7 @@
 
 import { canReencryptFiles, canSwitchOffKeys } from '../device/migration-abilities.ts';
 import { quoted } from '../encoding/shell-word.ts';
-import type { NamedDevice, Witness } from '../ledger/entry.ts';
+import type { NamedDevice, Witness } from '../ledger/facts.ts';
 import type { Ledger } from '../ledger/ledger.ts';
 import { addTo } from '../lists-by-key.ts';
 import type { ShippedName } from '../playbook/shipped.ts';

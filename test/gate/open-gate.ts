@@ -1,7 +1,7 @@
 /** Opens the gate over the devices of a fixture, and builds each kind of question about one old key. */
 
 import { join } from 'node:path';
-import type { OpenDevices } from '../../src/device/built-in/connection.ts';
+import type { OpenDevices } from '../../src/device/built-in/file-states.ts';
 import { Gate } from '../../src/gate/gate.ts';
 import type { KeyQuestion, Question, QuestionKind } from '../../src/gate/questions.ts';
 import { FINGERPRINT_METHODS } from '../../src/keys/fingerprint.ts';

@@ -4,7 +4,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { quantity } from '../../encoding/quantities.ts';
 import { firstNames } from '../../encoding/wording.ts';
 import { orNull } from '../../errors/or-error.ts';

@@ -1,7 +1,6 @@
 /** Says what a conversion does in each state of its file. */
 
 import type { Finding } from '../../device/adapter.ts';
-import type { OpenDevices } from '../../device/built-in/connection.ts';
 import {
   earlierRecords,
   FINISHED,
@@ -11,7 +10,7 @@ import {
   type ReencryptionRecord,
   undoByHand,
 } from '../../device/built-in/file-record.ts';
-import type { Cells } from '../../device/built-in/file-states.ts';
+import type { Cells, OpenDevices } from '../../device/built-in/file-states.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
 import { isWrappedKey } from '../../keys/wrapped-key.ts';

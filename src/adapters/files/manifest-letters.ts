@@ -1,7 +1,7 @@
 /** Checks that the guessed letters of a manifest in Windows-1252 select no other file or key than people meant. */
 import { readdirSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
+import type { ManifestRow } from '../../device/built-in/described-files.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { type GuessedName, GuessedNames, hasGuessedLetter, SAVE_AS_UTF8 } from '../../storage/guessed-letters.ts';
 

@@ -5,7 +5,7 @@
  */
 import { basename } from 'node:path';
 import { ROW_COLUMNS } from '../../device/built-in/built-ins.ts';
-import type { ManifestRow } from '../../device/built-in/files-adapter.ts';
+import type { ManifestRow } from '../../device/built-in/described-files.ts';
 import { hexDigits } from '../../encoding/hex.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { Problems, summarise } from '../../errors/problems.ts';

@@ -6,9 +6,10 @@
 import { constants, fstatSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { FilesConnection, OpenDevices } from '../../device/built-in/connection.ts';
+import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { recordedKey } from '../../device/built-in/file-record.ts';
+import type { OpenDevices } from '../../device/built-in/file-states.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
 import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';

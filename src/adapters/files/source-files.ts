@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { ManifestRow, SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { ManifestRow, SourceFile } from '../../device/built-in/described-files.ts';
 import { namesAndMore } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { FileNames, formOf } from '../../storage/file-names.ts';

@@ -1,8 +1,7 @@
 /** Checks a re-encrypted file for `keyferry verify`. */
 
-import type { OpenDevices } from '../../device/built-in/connection.ts';
 import type { FileReading } from '../../device/built-in/file-record.ts';
-import type { ListedRow } from '../../device/built-in/file-states.ts';
+import type { ListedRow, OpenDevices } from '../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';

@@ -7,9 +7,27 @@
 import type { AliasListEntry, KeyMetadata } from '@aws-sdk/client-kms';
 import { inParallel } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KmsConnection } from './connection.ts';
 import { isDenied, isNamed } from './errors.ts';
 import { ATTEMPT_TAG, fromTagList, SOURCE_TAG, type Tags } from './key-tags.ts';
+import type { Input, OperationName, Output } from './operations.ts';
+
+/** The part of a `KmsConnection` through which the catalogue reads. */
+interface ReadsKms {
+  readonly parallel: number;
+  call<N extends OperationName>(operation: N, input: Input<N>, what: string, mayBeDenied?: boolean): Promise<Output<N>>;
+  callSeen<N extends OperationName>(
+    operation: N,
+    input: Input<N>,
+    what: string,
+    early?: readonly string[],
+    mayBeDenied?: boolean,
+  ): Promise<Output<N>>;
+  describe(keyId: string): Promise<KeyMetadata | null>;
+  nextMarker(marker: string | undefined, next: string | undefined): string;
+  lookRepeatedly<T>(look: () => Promise<T | undefined>): Promise<T | undefined>;
+  waitFor<T>(look: () => Promise<T | undefined>): Promise<T | undefined>;
+  pause(): Promise<void>;
+}
 
 export interface CatalogEntry {
   readonly metadata: KeyMetadata;
@@ -27,7 +45,7 @@ const MAX_ATTEMPTS = 20;
 const SURELY_SETTLED_MS = 86_400_000;
 
 export class KeyCatalog {
-  readonly #kms: KmsConnection;
+  readonly #kms: ReadsKms;
   readonly #entries = new Map<string, CatalogEntry>();
   /** Keys that AWS manages, and keys of an origin that this process does not look for. Their tags are not read. */
   readonly #foreign = new Set<string>();
@@ -51,7 +69,7 @@ export class KeyCatalog {
   #isMarking = false;
   #hasGenerated = false;
 
-  constructor(kms: KmsConnection) {
+  constructor(kms: ReadsKms) {
     this.#kms = kms;
   }
 

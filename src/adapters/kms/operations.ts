@@ -4,7 +4,6 @@
  */
 import type { KMS } from '@aws-sdk/client-kms';
 import { isForeignAnswer, isLackingOperation } from './error-meanings.ts';
-import type { KmsTransport } from './transport.ts';
 
 export type OperationName =
   | 'CancelKeyDeletion'
@@ -148,16 +147,20 @@ const PROBES: { readonly [N in OperationName]?: Input<N> } = {
   VerifyMac: { ...MAC, Mac: BYTE },
 };
 
+interface CallsKms {
+  call<N extends OperationName>(operation: N, input: Input<N>): Promise<Output<N>>;
+}
+
 /**
  * Finds out which operations of AWS KMS another service lacks. Such services say so in different ways: with an error of
  * their own, with HTTP 501, or with a web page. So the operation is called with UNKNOWN_KEY_ID, and the answer is
  * remembered.
  */
 export class SupportedOperations {
-  readonly #transport: KmsTransport;
+  readonly #transport: CallsKms;
   readonly #lacks = new Map<OperationName, Promise<boolean>>();
 
-  constructor(transport: KmsTransport) {
+  constructor(transport: CallsKms) {
     this.#transport = transport;
   }
 

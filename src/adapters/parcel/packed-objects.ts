@@ -4,26 +4,41 @@
  * that nobody gets an outdated value without noticing.
  */
 import { join } from 'node:path';
+import type { ErrorCode } from '../../errors/codes.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { type Locator, labelHex } from '../../keys/key-record.ts';
 import { contentFingerprint, objectRecord, sha256Hex } from '../../keys/other-object.ts';
 import { addTo } from '../../lists-by-key.ts';
 import { readNamedFile } from '../../storage/read-file.ts';
+import type { Ending } from './contents.ts';
 import { type Contents, KEY_FILE, sha256Of } from './contents.ts';
 import { keyFileName } from './key-file.ts';
 import type { Packed } from './key-index.ts';
 import { OBJECT_FILE, objectFileAsWritten, type PackedObject, readObjectFile, writeObjectFile } from './object-file.ts';
-import type { Parcel } from './parcel.ts';
+
+/** The part of a `Parcel` that its objects need. */
+interface Folder {
+  readonly folder: string;
+  readonly serial: string;
+  readonly salts: { readonly fingerprint: string };
+  fail(code: ErrorCode, message: string): KeyferryError;
+  contents(ending: Ending): Contents;
+  problemOf(contents: Contents, name: string, sha256: string, packed: Pick<PackedObject, 'address'>): string | null;
+  remember(packed: Pick<Packed, 'file' | 'sha256'>, fingerprint: Fingerprint): void;
+  write(file: string, text: string): Promise<void>;
+  remove(file: string): Promise<void>;
+}
 
 const NAME = /^(.*)\.(\d+)\.object$/;
 const stemOf = (file: string): string => NAME.exec(file)?.[1] ?? file;
 const revisionOf = (file: string): number => Number(NAME.exec(file)?.[2] ?? 0);
 
 export class PackedObjects {
-  readonly #parcel: Parcel;
+  readonly #parcel: Folder;
   #revisions: Map<string, Packed[]> | undefined;
 
-  constructor(parcel: Parcel) {
+  constructor(parcel: Folder) {
     this.#parcel = parcel;
   }
 

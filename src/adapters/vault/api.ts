@@ -1,45 +1,14 @@
 /** Calls the HTTP API of Vault, logs in, and turns refusals into errors that say what to do. */
-import { KeyferryError, type Secret, type StoreContext } from '../../adapter.ts';
+import { KeyferryError, type StoreContext } from '../../adapter.ts';
 import { noToken } from './logins.ts';
+import type { Call, Login, Reply, Request } from './messages.ts';
 import { OwnWrites } from './own-writes.ts';
 import { isDeferred, MAX_WAIT_MS, Pace, whyDeferred } from './pace.ts';
-
-export interface Request {
-  readonly method: 'GET' | 'POST' | 'DELETE';
-  /** The part after `/v1/`. */
-  readonly path: string;
-  readonly body?: object | undefined;
-  readonly token?: string | undefined;
-  readonly namespace?: string | undefined;
-  /** The `index` of an earlier reply. */
-  readonly index?: string | undefined;
-}
-
-export interface Reply {
-  readonly status: number;
-  /** Parsed JSON, or an empty object. */
-  readonly body: Readonly<Record<string, unknown>>;
-  /** The header X-Vault-Index, which names the state after a write. */
-  readonly index?: string | undefined;
-  readonly retryAfterMs?: number | undefined;
-  /** The origin to which a standby redirects the call. */
-  readonly redirect?: string | undefined;
-}
 
 export interface Transport {
   /** Resolves with null if the request may have arrived, but no complete reply did. */
   send(request: Request): Promise<Reply | null>;
   close(): void;
-}
-
-export type Login =
-  | { readonly token: Secret | null }
-  | { readToken(): string }
-  | { readonly mount: string; readonly roleId: string; readonly secretId: Secret | null };
-
-export interface Call extends Pick<Request, 'method' | 'path' | 'body'> {
-  /** True if the call changes a key. It is then sent again only if Vault has said that it did not begin the work. */
-  readonly isChange?: boolean;
 }
 
 type Sender = Pick<Request, 'token' | 'namespace' | 'index'>;

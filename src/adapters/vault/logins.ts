@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyferryError, type Secret, type StoreContext } from '../../adapter.ts';
-import type { Login } from './api.ts';
+import type { Login } from './messages.ts';
 import type { Server } from './variables.ts';
 
 interface LoginSettings {

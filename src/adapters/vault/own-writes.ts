@@ -4,7 +4,7 @@
  * test is repeated. https://openbao.org/docs/next/concepts/consistency
  */
 import type { KeyferryError } from '../../adapter.ts';
-import type { Call, Reply } from './api.ts';
+import type { Call, Reply } from './messages.ts';
 
 /** The fields of `GET keys/NAME` that keyferry changes. */
 interface KeyState {

@@ -3,7 +3,7 @@
  * cases, so every call may be repeated. A call keeps its place while it waits, so that later calls cannot starve it.
  */
 import { asQuotaWait } from '../../device/quota-waits.ts';
-import type { Reply } from './api.ts';
+import type { Reply } from './messages.ts';
 
 export const MAX_CALLS = 8;
 /** Calls give up when none of them has got through for this long. */

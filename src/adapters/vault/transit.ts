@@ -11,9 +11,10 @@ import {
   type StoredObject,
   type StoreFacts,
 } from '../../adapter.ts';
-import { type Api, errorText, type Reply } from './api.ts';
+import { type Api, errorText } from './api.ts';
 import { chainObjects } from './chains.ts';
 import { createdAt, isComparable, type Policy, type TransitKey, typeOf, versionsOf, WRAPPING_KEY } from './keys.ts';
+import type { Reply } from './messages.ts';
 import { namesFor } from './names.ts';
 
 export interface TransitOptions extends Pick<StoreFacts, 'trust'> {

@@ -4,8 +4,9 @@ import https from 'node:https';
 import { TLSSocket } from 'node:tls';
 import { KeyferryError } from '../../adapter.ts';
 import { type HttpProxy, PROXY_FAILED, PROXY_HINT } from '../../device/kit/proxy.ts';
-import type { Reply, Request, Transport } from './api.ts';
+import type { Transport } from './api.ts';
 import type { Tls } from './authorities.ts';
+import type { Reply, Request } from './messages.ts';
 import { MAX_CALLS } from './pace.ts';
 import { baseOf } from './variables.ts';
 

@@ -13,7 +13,7 @@ import { INTERRUPTED } from '../terminal/interrupts.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { caseText, showTest, testPage } from '../views/device-test-view.ts';
-import type { DevicesOptions } from './devices.ts';
+import type { DevicesOptions } from './devices-options.ts';
 
 /** The cases make one call after the other. */
 const SESSIONS = 2;

@@ -5,16 +5,10 @@ import { operatorError } from '../../errors/or-error.ts';
 import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
 import { readDevices } from '../../session/project/read-devices.ts';
 import { adapterOf } from '../../session/project/registry.ts';
-import type { CommonOptions, Shell } from '../shell.ts';
+import type { Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { type DeviceLine, showDevices } from '../views/devices-view.ts';
-
-export interface DevicesOptions extends CommonOptions {
-  /** The name of the device to test. With one more name, it is the source of the trials. */
-  readonly test?: string;
-  readonly yes: boolean;
-  readonly out?: string;
-}
+import type { DevicesOptions } from './devices-options.ts';
 
 export async function devices(shell: Shell, names: readonly string[], options: DevicesOptions): Promise<number> {
   if (options.test === undefined && (options.yes || options.out !== undefined))

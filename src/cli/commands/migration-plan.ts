@@ -17,7 +17,7 @@ import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN, showTable } from '../views/item-table.ts';
 import { showMigrationPlan } from '../views/migration-view.ts';
 import { showNext } from '../views/next-view.ts';
-import type { PlanOptions } from './plan.ts';
+import type { PlanOptions } from './plan-options.ts';
 
 type ShowOptions = CommonOptions & Partial<Pick<PlanOptions, 'html' | 'format' | 'out' | 'items'>>;
 

@@ -11,7 +11,7 @@ import { readPlaybook } from '../../session/project/named-playbook.ts';
 import { saysMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';
 import { adapterOf } from '../../session/project/registry.ts';
 import { type BoundPlaybook, bindPlaybook } from '../../session/runs/bound-playbook.ts';
-import { keyListOf, type ListOptions, planFor } from '../../session/runs/ready-run.ts';
+import { keyListOf, planFor } from '../../session/runs/ready-run.ts';
 import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -20,21 +20,7 @@ import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
 import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
-
-export interface PlanOptions extends ListOptions {
-  readonly out?: string;
-  readonly force: boolean;
-  readonly override?: string | undefined;
-  readonly fingerprint: boolean;
-  readonly items: boolean;
-  readonly verbose: boolean;
-  /** The path of an HTML file to which the plan is also written. */
-  readonly html?: string;
-  /** `html`: only the page is written, to `out` or to stdout. */
-  readonly format?: 'html';
-  /** Set by `run --dry-run`. Absent: the playbook's concurrency. */
-  readonly concurrency?: number;
-}
+import type { PlanOptions } from './plan-options.ts';
 
 export const isBlocked = (head: PlanHead): boolean => head.summary.block > 0 || head.blocks.length > 0;
 

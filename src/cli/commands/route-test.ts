@@ -12,7 +12,7 @@ import { warnAboutName } from '../output-name.ts';
 import type { Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { kindText, movableKinds, routePage, summaryOf } from '../views/route-test-view.ts';
-import type { DevicesOptions } from './devices.ts';
+import type { DevicesOptions } from './devices-options.ts';
 
 export async function routeTest(
   shell: Shell,

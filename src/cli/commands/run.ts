@@ -20,7 +20,8 @@ import { createScreen } from '../terminal/screen.ts';
 import { continueAndFollow, following } from '../views/follow-run.ts';
 import { printPlan } from '../views/plan-view.ts';
 import { showUnfinishedRuns } from '../views/unfinished-runs.ts';
-import { isBlocked, isHarmless, type PlanOptions, runPlan } from './plan.ts';
+import { isBlocked, isHarmless, runPlan } from './plan.ts';
+import type { PlanOptions } from './plan-options.ts';
 
 export interface RunOptions extends Omit<PlanOptions, 'html' | 'format'> {
   readonly yes: boolean;

@@ -7,7 +7,7 @@ import type { ObjectShape } from '../../schema/shape.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { ActingConnection } from '../kit/acting-device.ts';
 import type { Action } from '../kit/action.ts';
-import type { FileHistory, FileStates } from './file-states.ts';
+import type { FileHistory, FileStates, OpenDevices } from './file-states.ts';
 
 export interface RetirementVerdict {
   readonly isReady: boolean;
@@ -15,9 +15,6 @@ export interface RetirementVerdict {
   /** The end of the waiting time, in milliseconds since the epoch. 0 if it has not begun. */
   readonly end: number;
 }
-
-/** Maps roles to open devices. */
-export type OpenDevices = ReadonlyMap<string, BoundDevice>;
 
 /** A run offers all services. A plan changes nothing, so it offers only `devices` and `judgeRetirement`. */
 export interface FileServices {

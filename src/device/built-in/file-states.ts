@@ -1,8 +1,8 @@
 /** Declares the states of a listed file, and their one owner. src/adapters/files/listed implements them. */
 import type { Locator } from '../../keys/key-record.ts';
-import type { OpenDevices } from './connection.ts';
+import type { BoundDevice } from '../adapter.ts';
+import type { DescribedFile, FileForm, ManifestRow, SourceFile } from './described-files.ts';
 import type { FileReading, ReencryptionRecord } from './file-record.ts';
-import type { DescribedFile, FileForm, ManifestRow, SourceFile } from './files-adapter.ts';
 
 export type Cells = ManifestRow['values'];
 
@@ -111,3 +111,6 @@ export interface ManifestRows {
   /** A link can lead to another file now, although the manifest has not changed. */
   forgetPaths(): void;
 }
+
+/** Maps roles to open devices. */
+export type OpenDevices = ReadonlyMap<string, BoundDevice>;

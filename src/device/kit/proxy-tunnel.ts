@@ -4,7 +4,6 @@ import { isIP, type Socket } from 'node:net';
 import { unescape as percentDecoded } from 'node:querystring';
 import { type ConnectionOptions, connect } from 'node:tls';
 import { HttpsProxyAgent } from 'https-proxy-agent';
-import type { AgentLimits } from './proxy.ts';
 
 type Target = Parameters<HttpsProxyAgent<string>['connect']>[1];
 
@@ -45,4 +44,10 @@ export class TunnelAgent extends HttpsProxyAgent<string> {
     socket.destroy();
     throw failure(`${status === 407 ? 'wants another user or password' : 'refused the tunnel'} (status ${status})`);
   }
+}
+
+export interface AgentLimits {
+  readonly maxSockets: number;
+  /** The longest silence of the proxy. */
+  readonly timeout: number;
 }

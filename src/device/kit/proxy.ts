@@ -7,6 +7,7 @@ import { BlockList, isIP } from 'node:net';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Secret } from '../../keys/secret.ts';
 import { optional } from '../../schema/shape.ts';
+import type { AgentLimits } from './proxy-tunnel.ts';
 
 export const PROXY_SETTING = optional({
   kind: 'union',
@@ -24,12 +25,6 @@ interface ProxyContext {
   readonly name: string;
   secret(setting: string, variable?: string): Promise<Secret>;
   variable(name: string): string | undefined;
-}
-
-export interface AgentLimits {
-  readonly maxSockets: number;
-  /** The longest silence of the proxy. */
-  readonly timeout: number;
 }
 
 export interface HttpProxy {

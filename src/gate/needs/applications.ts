@@ -6,7 +6,7 @@
 import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
 import { whyNoStatement } from '../../keys/statement.ts';
 import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
-import type { UnusedStatement } from '../../ledger/entry.ts';
+import type { UnusedStatement } from '../../ledger/facts.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { oldKeyHas, saltBytes } from '../../proof/material.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';

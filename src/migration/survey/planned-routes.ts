@@ -5,7 +5,7 @@
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { hasCause } from '../../plan-model/causes.ts';
 import type { Plan } from '../../plan-model/model.ts';
-import type { Choice } from './survey.ts';
+import type { Choice } from './routes.ts';
 
 export class PlannedRoutes {
   /** The name of the device to which the plans move keys. */

@@ -8,7 +8,8 @@ import type { InputSpec, Playbook } from '../../playbook/model.ts';
 import { STAGES } from '../../playbook/stages.ts';
 import { editedCopies, readPlaybook } from '../../session/project/named-playbook.ts';
 import type { DevicesSource } from '../../session/project/read-devices.ts';
-import type { SurveyedKey, SurveyRoute } from './survey.ts';
+import type { SurveyRoute } from './routes.ts';
+import type { SurveyedKey } from './survey.ts';
 
 export interface SurveyCommand {
   /** Says for how many keys the command is, and why. */

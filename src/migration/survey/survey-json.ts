@@ -1,6 +1,6 @@
 /** Writes a survey as one JSON document, with a line for each key. */
 import { keyJson } from '../../report/key-json.ts';
-import { SURVEY_ROUTES } from './survey.ts';
+import { SURVEY_ROUTES } from './routes.ts';
 import { type DeviceSurvey, surveyNotes } from './survey-device.ts';
 
 export function* surveyJson(survey: DeviceSurvey): Iterable<string> {

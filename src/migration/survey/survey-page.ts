@@ -12,7 +12,8 @@ import { simulatedNote } from '../../report/html.ts';
 import { keyList, type ListedKey } from '../../report/key-list.ts';
 import { html } from '../../report/markup.ts';
 import { attention, facts, type KeyRow, pageLines, signatureLines } from '../../report/page.ts';
-import { SURVEY_ROUTES, type SurveyedKey, type SurveyRoute } from './survey.ts';
+import { SURVEY_ROUTES, type SurveyRoute } from './routes.ts';
+import type { SurveyedKey } from './survey.ts';
 
 /** The style sheet has only colours for the results of a run. No route that causes work for people is grey. */
 const STYLES: Readonly<Record<SurveyRoute, string>> = {

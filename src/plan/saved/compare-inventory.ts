@@ -2,7 +2,7 @@
 
 import { arrivalOf, copiesVersions } from '../../device/action-spec.ts';
 import type { BoundDevice, Outputs } from '../../device/adapter.ts';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { FingerprintMethod } from '../../keys/fingerprint.ts';
 import {

@@ -4,6 +4,7 @@
  */
 
 import { requireFiles } from '../../device/built-in/built-ins.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import {
   earlierRecords,
   FINISHED,
@@ -13,7 +14,6 @@ import {
   type ReencryptionRecord,
 } from '../../device/built-in/file-record.ts';
 import type { FileHistory, FileStates } from '../../device/built-in/file-states.ts';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Locator } from '../../keys/key-record.ts';
 import { skipFor } from '../../plan-model/causes.ts';

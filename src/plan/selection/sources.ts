@@ -5,8 +5,8 @@
 
 import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../../device/adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { whileReadingAhead } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { compactRecord } from '../../keys/compact-record.ts';

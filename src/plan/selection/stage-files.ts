@@ -1,6 +1,6 @@
 /** Says which of the files in a manifest or a folder a stage of a migration leaves alone. */
 
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { formsOfName } from '../../keys/key-name.ts';
 import { locatorIn } from '../../keys/key-record.ts';
 import { formsOfAllNames } from '../../keys/renames.ts';

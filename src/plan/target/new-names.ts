@@ -4,7 +4,7 @@
  */
 
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { conventionsOf } from '../../device/conventions.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitute.ts';

@@ -1,7 +1,7 @@
 /** A row of a manifest with the former name of a key still means that key. The steps need the name of today. */
 import type { BoundDevice } from '../../device/adapter.ts';
+import type { SourceFile } from '../../device/built-in/described-files.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
-import type { SourceFile } from '../../device/built-in/files-adapter.ts';
 import { orNull } from '../../errors/or-error.ts';
 import { formsOfKey, formsOfName, hasName } from '../../keys/key-name.ts';
 import { inWords, type Locator, labelText, locatorName } from '../../keys/key-record.ts';

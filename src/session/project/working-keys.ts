@@ -1,6 +1,6 @@
 /** Looks for retired keys that work again, in a command that lists keys and needs no ledger otherwise. */
 import { type KeyRecord, usesIn } from '../../keys/key-record.ts';
-import type { NamedDevice } from '../../ledger/entry.ts';
+import type { NamedDevice } from '../../ledger/facts.ts';
 import { recordWorking, workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
 import { factLines } from '../../plan-model/facts.ts';
 import { forEachRun, ledgerIn } from './read-ledger.ts';

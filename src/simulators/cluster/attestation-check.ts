@@ -6,7 +6,8 @@
 import { createHash, verify, X509Certificate } from 'node:crypto';
 import type { AttestationStatement, CheckedAttestation } from '../../adapters/cloudhsm/admin/admin-tool.ts';
 import { isSignedBy } from '../../formats/certificates/chain.ts';
-import { type Attestation, decodeStatement } from './attestation.ts';
+import { decodeStatement } from './attestation.ts';
+import type { Attestation } from './cluster.ts';
 import { hsmName } from './hsm-certificates.ts';
 
 /** The attestation is not valid. The message says why. */

@@ -10,23 +10,15 @@ import { canonicalJson } from '../../encoding/canonical-json.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import { FLAG } from '../pkcs11/attributes.ts';
 import { asymmetricKey, checkValue, has, type SimulatedObject } from '../pkcs11/simulated-object.ts';
-import { HsmRefusal } from './cluster.ts';
+import type { Attestation } from './cluster.ts';
 import type { ClusterIdentity } from './hsm-certificates.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 /**
  * The statement that a simulated HSM signs is canonical JSON (RFC 8785), so each statement has exactly one encoding.
  * The format is keyferry's own, because the vendor's format is not published.
  */
 const FORMAT = 'keyferry-simulated-attestation-1';
-
-/** The answer of an HSM to an attestation request. */
-export interface Attestation {
-  readonly statement: Uint8Array;
-  /** The HSM's RSA signature over `statement` (SHA-256, PKCS#1 v1.5). */
-  readonly signature: Uint8Array;
-  /** PEM: the HSM's certificate, then those of its issuers, without the root. */
-  readonly chain: readonly string[];
-}
 
 export function encodeStatement(statement: AttestationStatement): Uint8Array {
   return new TextEncoder().encode(canonicalJson({ format: FORMAT, ...statement }));

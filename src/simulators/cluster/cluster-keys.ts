@@ -9,8 +9,9 @@ import { Refusal } from '../pkcs11/direct-cryptoki.ts';
 import type { Partition } from '../pkcs11/partition.ts';
 import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';
 import type { Slot } from '../pkcs11/slot.ts';
-import { HsmRefusal, type KeyQuorum } from './cluster.ts';
+import type { KeyQuorum } from './cluster.ts';
 import type { ClusterRecord, NodeRecord } from './cluster-record.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 /**
  * Attribute numbers from CKA_VENDOR_DEFINED (0x80000000) upwards. Each value is a number of four bytes, little-endian.

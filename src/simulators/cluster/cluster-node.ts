@@ -1,19 +1,19 @@
 /** One HSM of a simulated cluster, as its management tools see it. */
 import { randomBytes } from 'node:crypto';
 import { isAlive, processIdentityOf } from '../../storage/process-mark.ts';
-import {
-  type ClientKind,
-  type HsmCertificates,
-  type HsmNode,
-  HsmRefusal,
-  type HsmUser,
-  type NodeSession,
-  type QuorumService,
-  type QuorumTokenView,
-  type UserType,
+import type {
+  ClientKind,
+  HsmCertificates,
+  HsmNode,
+  HsmUser,
+  NodeSession,
+  QuorumService,
+  QuorumTokenView,
+  UserType,
 } from './cluster.ts';
 import { type NodeRecord, nodeOf, upNode } from './cluster-record.ts';
 import { type ClusterCore, countCall } from './cluster-store.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { OpenNodeSession } from './node-session.ts';
 import { hasAnswered, newChallenge, tryLogin, userView } from './node-users.ts';
 import { passwordHash } from './passwords.ts';

@@ -2,14 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import type { ProcessMark } from '../../storage/process-mark.ts';
 import type { HsmType } from './cloudhsm-personality.ts';
-import {
-  type ClientKind,
-  type ClusterOptions,
-  HsmRefusal,
-  type KeyService,
-  type QuorumService,
-  type UserType,
-} from './cluster.ts';
+import type { ClientKind, ClusterOptions, KeyService, QuorumService, UserType } from './cluster.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { passwordHash } from './passwords.ts';
 
 /**

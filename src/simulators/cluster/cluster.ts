@@ -8,8 +8,7 @@
 import type { FaultPlan } from '../pkcs11/faults.ts';
 import type { Defects } from '../pkcs11/personality.ts';
 import type { SimulatedModule } from '../pkcs11/simulated-module.ts';
-import type { Attestation } from './attestation.ts';
-import type { HsmFaultPlan } from './hsm-faults.ts';
+import type { HsmFaultPlan } from './hsm-fault-plan.ts';
 
 export const USER_TYPES = ['PRECO', 'PCO', 'CO', 'CU', 'AU'] as const;
 export type UserType = (typeof USER_TYPES)[number];
@@ -30,21 +29,6 @@ export type KeyService = 'key-management' | 'key-usage';
 export interface KeyQuorum {
   readonly manage: number;
   readonly use: number;
-}
-
-/**
- * An HSM refused a call. `code` is the vendor's error number, or null if no source gives the number. Callers then
- * describe `name` in words and do not invent a number.
- */
-export class HsmRefusal extends Error {
-  override readonly name: string;
-  readonly code: number | null;
-
-  constructor(name: string, code: number | null, message: string) {
-    super(message);
-    this.name = name;
-    this.code = code;
-  }
 }
 
 export interface HsmUser {
@@ -328,4 +312,13 @@ export interface ClusterOptions {
   readonly defects?: Defects;
   /** Returns milliseconds since the epoch. Tests replace it. */
   readonly clock?: () => number;
+}
+
+/** The answer of an HSM to an attestation request. */
+export interface Attestation {
+  readonly statement: Uint8Array;
+  /** The HSM's RSA signature over `statement` (SHA-256, PKCS#1 v1.5). */
+  readonly signature: Uint8Array;
+  /** PEM: the HSM's certificate, then those of its issuers, without the root. */
+  readonly chain: readonly string[];
 }

@@ -7,9 +7,10 @@
 import { CKF, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import { FLAG } from '../pkcs11/attributes.ts';
 import { refuse } from '../pkcs11/direct-cryptoki.ts';
+import type { Role } from '../pkcs11/partition.ts';
 import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';
-import type { Act, Authority, Role } from '../pkcs11/slot.ts';
-import { type ClientKind, HsmRefusal, type InsertedKey, type KeyGuard, type KeyUse } from './cluster.ts';
+import type { Act, Authority } from '../pkcs11/slot.ts';
+import type { ClientKind, InsertedKey, KeyGuard, KeyUse } from './cluster.ts';
 import {
   bootOf,
   creatingNode,
@@ -26,6 +27,7 @@ import {
 import { type ClusterRecord, type NodeRecord, nodeOf } from './cluster-record.ts';
 import type { ClusterCore } from './cluster-store.ts';
 import type { HsmFailer } from './hsm-faults.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { checkGuard, spendKeyApproval } from './key-rights.ts';
 import { unmaskKey, userExists } from './masked-object.ts';
 import { tryLogin } from './node-users.ts';

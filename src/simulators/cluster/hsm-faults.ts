@@ -5,24 +5,10 @@
  */
 import { required } from '../../schema/shape.ts';
 import type { SimulatedObject } from '../pkcs11/simulated-object.ts';
-import { FaultChooser, type FaultPlan, faultsSetting, type PlannedFault } from '../planned-faults.ts';
+import { FaultChooser, faultsSetting } from '../planned-faults.ts';
 import { handleOf } from './cluster-keys.ts';
 import { type ClusterRecord, type NodeRecord, stopNode } from './cluster-record.ts';
-
-/**
- * lost: the HSM that has created the key stops answering. Its session keys are lost. After `ms`, it is back and has all
- * keys. late-copies: the new key is on one HSM only. After `ms`, it is on all of them.
- */
-const HSM_FAULT_KINDS = ['lost', 'late-copies'] as const;
-
-/** `nth` counts the calls of this process that create keys. */
-export interface HsmFault extends PlannedFault {
-  readonly kind: (typeof HSM_FAULT_KINDS)[number];
-  /** Default: DEFAULT_MS. */
-  readonly ms?: number;
-}
-
-export type HsmFaultPlan = FaultPlan<HsmFault>;
+import { HSM_FAULT_KINDS, type HsmFault, type HsmFaultPlan } from './hsm-fault-plan.ts';
 
 export const HSM_FAULTS_SHAPE = {
   ...faultsSetting({ kind: required({ kind: 'enum', values: HSM_FAULT_KINDS }) }),

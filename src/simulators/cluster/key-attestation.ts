@@ -12,10 +12,10 @@ import type { KeyRef } from '../../keys/key-record.ts';
 import { spkiSha256 } from '../../keys/public-key.ts';
 import type { Secret } from '../../keys/secret.ts';
 import { readRegularFile } from '../../storage/read-file.ts';
-import type { Attestation } from './attestation.ts';
 import { AttestationRefusal, checkAttestation, readRoot, type ShownKey } from './attestation-check.ts';
-import { type HsmNode, HsmRefusal, type SimulatedCluster } from './cluster.ts';
+import type { Attestation, HsmNode, SimulatedCluster } from './cluster.ts';
 import { ROOT_FILE } from './cluster-store.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 export interface KeyAttestationOptions {
   readonly cluster: SimulatedCluster;

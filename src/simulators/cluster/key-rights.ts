@@ -10,9 +10,10 @@ import { Refusal } from '../pkcs11/direct-cryptoki.ts';
 import { has, readAttribute, type SimulatedObject } from '../pkcs11/simulated-object.ts';
 import { checkForm } from '../pkcs11/template.ts';
 import type { HsmType } from './cloudhsm-personality.ts';
-import { HsmRefusal, type KeyGuard, type KeyQuorum, type KeyService, type TokenApproval } from './cluster.ts';
+import type { KeyGuard, KeyQuorum, KeyService, TokenApproval } from './cluster.ts';
 import { type ClusterKeys, handleOf, onNode, ownerOf, quorumOf, sharedWith } from './cluster-keys.ts';
 import type { ClusterRecord, NodeRecord, TokenRecord, UserRecord } from './cluster-record.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { currentTokens } from './quorum.ts';
 
 /**

@@ -9,9 +9,9 @@ import { FLAG } from '../pkcs11/attributes.ts';
 import { PackedObject, packObject } from '../pkcs11/packed-object.ts';
 import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';
 import { newUid } from '../pkcs11/template.ts';
-import { HsmRefusal } from './cluster.ts';
 import { handleOf, onNode, ownerOf, sharedWith } from './cluster-keys.ts';
 import type { ClusterRecord, NodeRecord, UserRecord } from './cluster-record.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 const MAGIC = Buffer.from('keyferry masked object 1\0', 'latin1');
 const NONCE_BYTES = 12;

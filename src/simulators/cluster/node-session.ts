@@ -4,23 +4,24 @@
  */
 import { CKA } from '../../adapters/pkcs11/module/constants.ts';
 import type { SimulatedObject } from '../pkcs11/simulated-object.ts';
-import { type Attestation, signStatement } from './attestation.ts';
-import {
-  type ClientKind,
-  type HsmKeyInfo,
-  HsmRefusal,
-  type HsmUser,
-  type KeyService,
-  type NodeSession,
-  type QuorumService,
-  type QuorumTokenView,
-  type SecondFactor,
-  type TokenApproval,
-  type UserType,
+import { signStatement } from './attestation.ts';
+import type {
+  Attestation,
+  ClientKind,
+  HsmKeyInfo,
+  HsmUser,
+  KeyService,
+  NodeSession,
+  QuorumService,
+  QuorumTokenView,
+  SecondFactor,
+  TokenApproval,
+  UserType,
 } from './cluster.ts';
 import { isPublic, ownerOf, quorumOf, sharedWith } from './cluster-keys.ts';
 import { type ClusterRecord, type NodeRecord, nodeOf, type UserRecord, upNode } from './cluster-record.ts';
 import { type ClusterCore, countCall } from './cluster-store.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import {
   approvalsFor,
   type KeySpending,

@@ -2,9 +2,10 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { isAlive } from '../../storage/process-mark.ts';
-import { HsmRefusal, type HsmUser, type SecondFactor, type UserType } from './cluster.ts';
+import type { HsmUser, SecondFactor, UserType } from './cluster.ts';
 import { type ClusterRecord, type NodeRecord, newUserRecord, type UserRecord } from './cluster-record.ts';
 import type { ClusterCore } from './cluster-store.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { checkPassword, checkUserName } from './passwords.ts';
 import { isSigned, rsa2048Pem } from './quorum.ts';
 

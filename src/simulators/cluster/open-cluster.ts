@@ -16,17 +16,16 @@ import { copyOf, type SimulatedObject } from '../pkcs11/simulated-object.ts';
 import { ObjectIndex, Slot } from '../pkcs11/slot.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { cloudhsmPersonality } from './cloudhsm-personality.ts';
-import {
-  type ClusterOptions,
-  type Divergence,
-  type HsmNode,
-  HsmRefusal,
-  type InsertedKey,
-  type KeyGuard,
-  type KeyUse,
-  type MinimumServers,
-  type ModuleOptions,
-  type SimulatedCluster,
+import type {
+  ClusterOptions,
+  Divergence,
+  HsmNode,
+  InsertedKey,
+  KeyGuard,
+  KeyUse,
+  MinimumServers,
+  ModuleOptions,
+  SimulatedCluster,
 } from './cluster.ts';
 import { ClusterKeys, handleOf } from './cluster-keys.ts';
 import { ClusterNode } from './cluster-node.ts';
@@ -34,6 +33,7 @@ import { newClusterRecord, nodeOf, stopNode } from './cluster-record.ts';
 import { type ClusterCore, ClusterStore, holdsCluster } from './cluster-store.ts';
 import { CryptoUserAuthority } from './crypto-user-authority.ts';
 import { hsmFailer } from './hsm-faults.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 import { createOnAtLeast, findDivergences, repairFrom } from './synchronisation.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** The names and passwords of a cluster's users: their limits, and the hash that is stored. */
 import { scryptSync } from 'node:crypto';
-import { HsmRefusal } from './cluster.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 /** N is an eighth of Node's default, because tests log in thousands of times. */
 const COST = { N: 2048, r: 8, p: 1 } as const;

@@ -6,15 +6,9 @@
  */
 import { createPublicKey, type KeyObject, randomBytes, verify } from 'node:crypto';
 import { isAlive } from '../../storage/process-mark.ts';
-import {
-  type ClientKind,
-  HsmRefusal,
-  type KeyService,
-  type QuorumService,
-  type QuorumTokenView,
-  type TokenApproval,
-} from './cluster.ts';
+import type { ClientKind, KeyService, QuorumService, QuorumTokenView, TokenApproval } from './cluster.ts';
 import type { NodeRecord, TokenRecord, UserRecord } from './cluster-record.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 /** The longest data that can be signed to register a quorum key. */
 const PROOF_BYTES = 245;

@@ -2,11 +2,12 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SimulatedObject } from '../pkcs11/simulated-object.ts';
-import { type Divergence, HsmRefusal, type MinimumServers } from './cluster.ts';
+import type { Divergence, MinimumServers } from './cluster.ts';
 import { handleOf, isOnNode, sharedWith } from './cluster-keys.ts';
 import { type ClusterRecord, type NodeRecord, type UserRecord, upNode } from './cluster-record.ts';
 import type { ClusterCore } from './cluster-store.ts';
 import { type CryptoUserAuthority, forgetKey } from './crypto-user-authority.ts';
+import { HsmRefusal } from './hsm-refusal.ts';
 
 /** Maps each subject, such as a user or a key, to a description of its state on one node. */
 type Statements = ReadonlyMap<string, string>;

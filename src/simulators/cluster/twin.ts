@@ -18,7 +18,7 @@ import { seededRandom } from '../planned-faults.ts';
 import { handleOf, stampKey, stampQuorum } from './cluster-keys.ts';
 import type { ClusterRecord, NodeRecord, UserRecord } from './cluster-record.ts';
 import { ClusterStore } from './cluster-store.ts';
-import type { HsmFault } from './hsm-faults.ts';
+import type { HsmFault } from './hsm-fault-plan.ts';
 import { MAX_FAILURES } from './node-users.ts';
 
 /** Keys can be used only when they are on two HSMs. */

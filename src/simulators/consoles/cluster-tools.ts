@@ -6,8 +6,9 @@ import { CKA } from '../../adapters/pkcs11/module/constants.ts';
 import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { HSM_TYPES } from '../cluster/cloudhsm-personality.ts';
-import { type HsmCertificates, HsmRefusal, type HsmUser, type SimulatedCluster } from '../cluster/cluster.ts';
+import type { HsmCertificates, HsmUser, SimulatedCluster } from '../cluster/cluster.ts';
 import { clusterOptions, isCluster } from '../cluster/cluster-settings.ts';
+import { HsmRefusal } from '../cluster/hsm-refusal.ts';
 import { openCluster } from '../cluster/open-cluster.ts';
 import type { ConsoleDevice, ConsoleGround } from './console.ts';
 

@@ -9,11 +9,12 @@ import { type AccountRegion, iamArn } from './arn.ts';
 import { meetDeadlines } from './deadlines.ts';
 import { hideNewKeys, Staleness } from './eventual-consistency.ts';
 import type { KmsFault, KmsFaultPlan } from './faults.ts';
+import type { HttpRequest, HttpResponse } from './http-messages.ts';
+import { DroppedConnection } from './http-messages.ts';
 import { WrappingKeys } from './import-token.ts';
 import { readStatements, type Statement } from './key-policy.ts';
 import type { UsageRecord } from './key-record.ts';
 import { type Entry, KeyStore } from './key-store.ts';
-import { DroppedConnection, type HttpRequest, type HttpResponse } from './kms-server.ts';
 import type { Operation, OperationContext, Output } from './operation.ts';
 import { NOT_SIMULATED, OPERATIONS } from './operation-table.ts';
 import { requirePermissions } from './permissions.ts';
@@ -22,7 +23,7 @@ import { RequestQuotas, throttle } from './request-quotas.ts';
 import { jsonResponse, refuse, ServiceError } from './service-error.ts';
 import { EXAMPLE_CREDENTIALS, requireSignature, signedRegion } from './signature-v4.ts';
 
-export { DroppedConnection, type HttpRequest, type HttpResponse } from './kms-server.ts';
+export type { HttpRequest, HttpResponse } from './http-messages.ts';
 
 export type SignatureMode = 'off' | 'format' | 'full';
 

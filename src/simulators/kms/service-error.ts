@@ -2,7 +2,7 @@
  * The errors of AWS KMS: a name and a message. Errors of the client have status 400, as in the real service, although
  * the published service model says otherwise. Errors of the simulator itself are KMSInternalException with status 500.
  */
-import type { HttpResponse } from './kms-server.ts';
+import type { HttpResponse } from './http-messages.ts';
 
 export type ServiceErrorName =
   | 'AccessDeniedException'

@@ -4,7 +4,7 @@
  * match it. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
-import type { HttpRequest } from './kms-server.ts';
+import type { HttpRequest } from './http-messages.ts';
 import { refuse } from './service-error.ts';
 
 const ALGORITHM = 'AWS4-HMAC-SHA256';

@@ -19,9 +19,9 @@ import {
   rsaPublicKey,
 } from './key-components.ts';
 import { type MechanismRow, OPERATION_KEY_TYPE } from './mechanism-table.ts';
+import type { Role } from './partition.ts';
 import type { Personality } from './personality.ts';
 import type { SimulatedObject } from './simulated-object.ts';
-import type { Role } from './slot.ts';
 import { type CheckedTemplate, checkTemplate, isSecretLength, makeObject } from './template.ts';
 
 const generatePair = promisify(generateKeyPair);

@@ -1,13 +1,11 @@
 /** The contents of one token: its PINs with their failure counters, and its objects. */
 import { createHash, randomBytes } from 'node:crypto';
 import { CKA, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { StateFile, type StateValue } from '../state-file.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { PackedObject, packObject } from './packed-object.ts';
 import type { Personality, TokenPersonality } from './personality.ts';
 import type { SimulatedObject } from './simulated-object.ts';
-import { ObjectIndex, type Role, Slot } from './slot.ts';
 
 /** The state of one role's PIN. `failures` counts wrong PINs in a row. */
 interface PinState {
@@ -217,44 +215,5 @@ export class HandleSpace {
   }
 }
 
-/**
- * The slots of a simulated device: one for each token. The slot of an HA group covers the partitions of all members.
- */
-export interface Tokens {
-  readonly slots: ReadonlyMap<bigint, Slot>;
-  close(): void;
-}
-
-/** Throws KeyferryError `simulator-state` or `state-unsafe`, or `argument-invalid` if a group has an unknown member. */
-export function openTokens(personality: Personality, stateDir: string | null, random: () => number): Tokens {
-  const hasGroups = personality.tokens.some((token) => token.members !== undefined);
-  const objects = new ObjectIndex(hasGroups);
-  const partitions = new Map<string, Partition>();
-  for (const token of personality.tokens) {
-    if (token.members !== undefined) continue;
-    const onNewObject = objects.add.bind(objects);
-    partitions.set(token.serial, new Partition(personality, token, { stateDir, onNewObject }));
-  }
-  const slots = new Map<bigint, Slot>();
-  for (const token of personality.tokens) {
-    const serials = token.members ?? [token.serial];
-    const members = serials.map((serial) => {
-      const partition = partitions.get(serial);
-      if (partition !== undefined) return partition;
-      throw new KeyferryError(
-        'argument-invalid',
-        `simulated HA group ${token.label} has no member with serial ${serial}`,
-      );
-    });
-    const isWriteProtected = personality.defects?.writeProtected === true;
-    const handles = new HandleSpace(random);
-    const { keepsHandles = false } = personality;
-    slots.set(token.slot, new Slot({ token, partitions: members, objects, handles, isWriteProtected, keepsHandles }));
-  }
-  return {
-    slots,
-    close: () => {
-      for (const partition of partitions.values()) partition.close();
-    },
-  };
-}
+/** The two users of PKCS#11: the normal user and the security officer. */
+export type Role = 'user' | 'officer';

@@ -3,8 +3,9 @@ import { CKF, CKR, CKU } from '../../adapters/pkcs11/module/constants.ts';
 import type { Authorise, Handle, SlotId, TokenInfo } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { FLAG } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
+import type { Role } from './partition.ts';
 import { has } from './simulated-object.ts';
-import type { Role, Slot } from './slot.ts';
+import type { Slot } from './slot.ts';
 
 function roleOf(userType: number): Role {
   if (userType === CKU.USER) return 'user';

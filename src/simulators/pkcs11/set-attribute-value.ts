@@ -6,9 +6,9 @@ import { CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { type AttributeRow, attributeRow, CLASS_BIT, FLAG, USES } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
+import type { Role } from './partition.ts';
 import type { Personality } from './personality.ts';
 import { copyOf, has, type SimulatedObject } from './simulated-object.ts';
-import type { Role } from './slot.ts';
 import { checkForm } from './template.ts';
 
 /** Returns a changed copy of the object. If one attribute is refused, nothing changes. */

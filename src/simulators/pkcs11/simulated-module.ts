@@ -30,13 +30,13 @@ import { type CryptoInput, checkKeyFits, decryptData, encryptData, signData } fr
 import { FaultInjector, type FaultPlan } from './faults.ts';
 import type { HangingModule } from './hanging-module.ts';
 import type { MechanismRow } from './mechanism-table.ts';
-import { openTokens, type Tokens } from './partition.ts';
 import { lackingRow, type Personality } from './personality.ts';
 import { SessionTable } from './session-table.ts';
 import { changedObject } from './set-attribute-value.ts';
 import { allows, has, isHiddenDate, readAttribute, type SimulatedObject } from './simulated-object.ts';
 import type { Slot } from './slot.ts';
 import { type CheckedTemplate, checkSearch, classIn, requestedFlags, unlistableClasses } from './template.ts';
+import { openTokens, type Tokens } from './tokens.ts';
 import { countUse } from './usage-count.ts';
 import { unwrapKey, wrapKey } from './wrap-key.ts';
 

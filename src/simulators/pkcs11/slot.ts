@@ -7,12 +7,9 @@ import { CKA, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute, Handle } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { FLAG, readUlong, sameBytes } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
-import type { HandleSpace, Partition } from './partition.ts';
+import type { HandleSpace, Partition, Role } from './partition.ts';
 import type { TokenPersonality } from './personality.ts';
 import { has, readAttribute, type SimulatedObject } from './simulated-object.ts';
-
-/** The two users of PKCS#11: the normal user and the security officer. */
-export type Role = 'user' | 'officer';
 
 /**
  * cipher: the key encrypts or decrypts data.

@@ -22,9 +22,9 @@ import {
 } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import { RSA_SECRETS } from './key-components.ts';
+import type { Role } from './partition.ts';
 import { type KeyOrigin, lackingRow, type Personality, type RefusedTemplate } from './personality.ts';
 import { checkValue, type SimulatedObject, UnstoredObject } from './simulated-object.ts';
-import type { Role } from './slot.ts';
 
 export interface CheckedTemplate {
   readonly class: number;

@@ -1,6 +1,6 @@
 /** Carries out planned faults in the connection to the simulated Vault. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Reply, Request } from '../../adapters/vault/api.ts';
+import type { Reply, Request } from '../../adapters/vault/messages.ts';
 import type { TwinOriginal } from '../../device/twin.ts';
 import { required } from '../../schema/shape.ts';
 import { FaultChooser, faultsSetting, type PlannedFault, seededRandom } from '../planned-faults.ts';

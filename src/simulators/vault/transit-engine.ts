@@ -4,8 +4,8 @@
  */
 
 import * as crypto from 'node:crypto';
-import type { Reply, Request } from '../../adapters/vault/api.ts';
 import { parseChain, pemOf, roleOf } from '../../adapters/vault/chains.ts';
+import type { Reply, Request } from '../../adapters/vault/messages.ts';
 import { unwrapKwp, wrapKwp } from '../../keys/aes-key-wrap.ts';
 import { newKeyPair } from '../../keys/new-key-pair.ts';
 import { StateFile } from '../state-file.ts';

@@ -14,10 +14,10 @@ import {
   type FirmwareVersion,
 } from '../../adapters/yubihsm/wire/frame.ts';
 import { ANY_ID, type ObjectHeader } from '../../adapters/yubihsm/wire/objects.ts';
+import type { Authority } from '../../adapters/yubihsm/yubihsm.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { type Change, type DeviceState, objectKey, pagesOf, STORAGE, type StoredObject } from './device-state.ts';
 import { hasAlgorithm } from './firmware.ts';
-import type { SessionIdentity } from './sessions.ts';
 
 /**
  * The device refuses a command with one of its own error codes. Inside a session, the code is sent as an encrypted
@@ -172,3 +172,9 @@ export const NOTHING = new Uint8Array(0);
 export const idReply = (id: number): Uint8Array => new ByteWriter().u16(id).toBytes();
 
 export const typeAndIdReply = (type: number, id: number): Uint8Array => new ByteWriter().u8(type).u16(id).toBytes();
+
+/**
+ * The rights of a session. They are copied from the authentication key when the session opens, so a later change of the
+ * key affects only new sessions.
+ */
+export type SessionIdentity = Authority;

@@ -13,12 +13,12 @@ import {
   replyType,
 } from '../../adapters/yubihsm/wire/frame.ts';
 import type { Auditor } from './audit.ts';
+import type { SessionIdentity } from './command-context.ts';
 import { CommandContext, errorByteOf, refuse } from './command-context.ts';
 import { COMMANDS } from './commands/all-commands.ts';
 import type { DeviceState } from './device-state.ts';
 import { factoryReset } from './factory-reset.ts';
 import { hasCommand } from './firmware.ts';
-import type { SessionIdentity } from './sessions.ts';
 
 /** The outer header, the session id and the MAC. The encrypted part has at least one byte of padding. */
 const OUTER_BYTES = 3 + 1 + 8;

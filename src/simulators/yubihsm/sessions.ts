@@ -13,19 +13,12 @@ import { ALGORITHM } from '../../adapters/yubihsm/wire/algorithms.ts';
 import { ByteReader, ByteWriter } from '../../adapters/yubihsm/wire/bytes.ts';
 import { type FirmwareVersion, isFirmwareAtLeast } from '../../adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../adapters/yubihsm/wire/objects.ts';
-import type { Authority } from '../../adapters/yubihsm/yubihsm.ts';
 import { keyFromPkcs8 } from './attestation.ts';
-import { refuse } from './command-context.ts';
+import { refuse, type SessionIdentity } from './command-context.ts';
 import { type DeviceState, objectKey, type StoredObject } from './device-state.ts';
 
 const SLOTS = 16;
 const IDLE_MS = 30_000;
-
-/**
- * The rights of a session. They are copied from the authentication key when the session opens, so a later change of the
- * key affects only new sessions.
- */
-export type SessionIdentity = Authority;
 
 export interface DeviceSession {
   readonly identity: SessionIdentity;

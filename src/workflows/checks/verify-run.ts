@@ -15,7 +15,8 @@ import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../jour
 import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
 import type { Fingerprint } from '../../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
-import { isOff, type Mark, type Witness } from '../../ledger/entry.ts';
+import { isOff } from '../../ledger/entry.ts';
+import type { Mark, Witness } from '../../ledger/facts.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { witnessOf } from '../../ledger/run-facts.ts';
 import { workingAgainNote, worksAgain } from '../../ledger/working-again.ts';

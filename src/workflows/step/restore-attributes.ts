@@ -14,7 +14,8 @@ import {
   whyOneWay,
 } from '../../keys/attribute-change.ts';
 import { ENCRYPTING, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
-import { isOff, type KeyEntry, newer, type SwitchOff, type Witness } from '../../ledger/entry.ts';
+import { isOff, type KeyEntry, newer } from '../../ledger/entry.ts';
+import type { SwitchOff, Witness } from '../../ledger/facts.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { outOfService } from '../../ledger/out-of-service.ts';
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../proof/material.ts';

@@ -6,8 +6,9 @@
 import { sign, X509Certificate } from 'node:crypto';
 import forge from 'node-forge';
 import type { AttestationStatement } from '../../../src/adapters/cloudhsm/admin/admin-tool.ts';
-import { type Attestation, encodeStatement } from '../../../src/simulators/cluster/attestation.ts';
+import { encodeStatement } from '../../../src/simulators/cluster/attestation.ts';
 import type { AttestationQuestion, ShownKey } from '../../../src/simulators/cluster/attestation-check.ts';
+import type { Attestation } from '../../../src/simulators/cluster/cluster.ts';
 import { type ClusterIdentity, makeClusterIdentity } from '../../../src/simulators/cluster/hsm-certificates.ts';
 import { StateFile } from '../../../src/simulators/state-file.ts';
 

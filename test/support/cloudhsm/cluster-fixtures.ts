@@ -5,13 +5,13 @@
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { CKA, CKK, CKM, CKO, CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
-import {
-  type ClusterOptions,
-  type HsmNode,
-  HsmRefusal,
-  type NodeSession,
-  type SimulatedCluster,
+import type {
+  ClusterOptions,
+  HsmNode,
+  NodeSession,
+  SimulatedCluster,
 } from '../../../src/simulators/cluster/cluster.ts';
+import { HsmRefusal } from '../../../src/simulators/cluster/hsm-refusal.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { boolValue, ulongValue } from '../../../src/simulators/pkcs11/attributes.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';

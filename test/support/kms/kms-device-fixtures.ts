@@ -20,8 +20,8 @@ import { type KeyRecord, type KeyRef, type KeyType, labelHex } from '../../../sr
 import type { PublicKey } from '../../../src/keys/public-key.ts';
 import type { WrappedKey } from '../../../src/keys/wrapped-key.ts';
 import { inProcessHandler } from '../../../src/simulators/kms/driver.ts';
+import { DroppedConnection } from '../../../src/simulators/kms/http-messages.ts';
 import {
-  DroppedConnection,
   type HttpRequest,
   type HttpResponse,
   type KmsService,

@@ -414,24 +414,13 @@ export function checkPackageHomes(files: SourceFiles): Finding[] {
   return findings;
 }
 
-/** The parts of these folders share the types of one context: the token. */
-const SHARING_TYPES = ['src/adapters/pkcs11/'];
-
-const neighbourhood = (path: string): string =>
-  SHARING_TYPES.find((each) => path.startsWith(each)) ?? posix.dirname(path);
-
-/**
- * Import cycles, each reported once, from its first file. Type-only imports count too, since a cycle of types is a
- * cycle of ideas, but for neighbours in one folder: there a type may name its collaborator, and nothing of it is left
- * at run time.
- */
+/** Returns each import cycle once, from its first file. Type-only imports count too. */
 export function findCycles(files: SourceFiles): string[][] {
   const edges = new Map<string, string[]>();
   for (const { path, source } of scanAll(files)) {
     const targets = source.imports.flatMap((use) => {
       const target = resolveImport(path, use.specifier);
-      if (target === null) return [];
-      return use.isTypeOnly && neighbourhood(target) === neighbourhood(path) ? [] : [target];
+      return target ?? [];
     });
     edges.set(
       path,

@@ -8,7 +8,7 @@ import { type AddressInfo, connect, type Server } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import type { Reply, Request } from '../../../src/adapters/vault/api.ts';
+import type { Reply, Request } from '../../../src/adapters/vault/messages.ts';
 import { TransitEngine } from '../../../src/simulators/vault/transit-engine.ts';
 import { runCli, type Said } from '../cli/cli-in-process.ts';
 import { folderOfTest } from '../runner/test-folders.ts';

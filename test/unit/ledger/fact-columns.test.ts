@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Locator } from '../../../src/keys/key-record.ts';
-import type { Witness } from '../../../src/ledger/entry.ts';
 import {
   arrivalsColumn,
   type Column,
@@ -9,6 +8,7 @@ import {
   outcomesColumn,
   plainColumn,
 } from '../../../src/ledger/fact-columns.ts';
+import type { Witness } from '../../../src/ledger/facts.ts';
 
 const key: Locator = { serial: 'S1', class: 'secret', type: 'aes', id: '0a', label: '61', fingerprint: null };
 const witness = (run: string): Witness => ({ run, salt: run, devices: [], differs: [], isWeak: false });

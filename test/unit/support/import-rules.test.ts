@@ -258,20 +258,14 @@ describe('cycles', () => {
     expect(findCycles(tree)).toEqual([['src/plan/a.ts', 'src/plan/b.ts', 'src/plan/c.ts', 'src/plan/a.ts']]);
   });
 
-  test('types count between folders, and not between neighbours', () => {
+  test('types count between folders, and between neighbours too', () => {
     const back = "import type { A } from '../plan/a.ts';";
     expect(
       findCycles(files({ 'src/plan/a.ts': "import { b } from '../source/b.ts';", 'src/source/b.ts': back })),
     ).toHaveLength(1);
-    expect(findCycles(files({ 'src/plan/a.ts': "import { b } from './b.ts';", 'src/plan/b.ts': back }))).toEqual([]);
-  });
-
-  test('an import of values and types in one statement is one of values', () => {
-    const tree = files({
-      'src/plan/a.ts': "import { b } from './b.ts';",
-      'src/plan/b.ts': "import { type A, a } from './a.ts';",
-    });
-    expect(findCycles(tree)).toHaveLength(1);
+    expect(findCycles(files({ 'src/plan/a.ts': "import { b } from './b.ts';", 'src/plan/b.ts': back }))).toHaveLength(
+      1,
+    );
   });
 
   test('two paths to one file are not a cycle', () => {

@@ -4,7 +4,7 @@
  * may also describe the result itself, as those of the new manifest do.
  */
 
-import type { OpenDevices } from '../../../device/built-in/connection.ts';
+import type { ManifestRow } from '../../../device/built-in/described-files.ts';
 import {
   type Encryption,
   earlierRecords,
@@ -12,8 +12,7 @@ import {
   isNameOf,
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
-import type { StateQuestion } from '../../../device/built-in/file-states.ts';
-import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
+import type { OpenDevices, StateQuestion } from '../../../device/built-in/file-states.ts';
 import { isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
 import type { Locator } from '../../../keys/key-record.ts';
 import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';

@@ -6,13 +6,13 @@
 
 import { hash } from 'node:crypto';
 import type { FileServices } from '../../../device/built-in/connection.ts';
+import type { ManifestRow } from '../../../device/built-in/described-files.ts';
 import {
   type Encryption,
   type FileReading,
   isNameOf,
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
-import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
 import { giveWay } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { labelText } from '../../../keys/key-record.ts';

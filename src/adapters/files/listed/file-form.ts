@@ -1,5 +1,5 @@
 /** Tells the gate what a device must be able to do in order to read a listed file. */
-import type { FileForm } from '../../../device/built-in/files-adapter.ts';
+import type { FileForm } from '../../../device/built-in/described-files.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { cmsRecipients, isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
 import { DATA_CIPHERS } from '../../../formats/encrypted-data/data-cipher.ts';

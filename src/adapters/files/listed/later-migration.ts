@@ -7,8 +7,9 @@
  */
 import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { FileServices, OpenDevices } from '../../../device/built-in/connection.ts';
+import type { FileServices } from '../../../device/built-in/connection.ts';
 import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import type { OpenDevices } from '../../../device/built-in/file-states.ts';
 import type { KeyRef, Locator } from '../../../keys/key-record.ts';
 import { syncToDisk } from '../../../storage/disk-sync.ts';
 import { statIfThere } from '../../../storage/read-file.ts';

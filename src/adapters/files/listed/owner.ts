@@ -1,6 +1,6 @@
 /** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
 
-import type { OpenDevices } from '../../../device/built-in/connection.ts';
+import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/described-files.ts';
 import {
   type FileReading,
   isFormerKey,
@@ -12,9 +12,9 @@ import type {
   FileStates,
   LateWrites,
   ListedRow,
+  OpenDevices,
   StateQuestion,
 } from '../../../device/built-in/file-states.ts';
-import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/files-adapter.ts';
 import type { Locator } from '../../../keys/key-record.ts';
 import { FileNames } from '../../../storage/file-names.ts';
 import { KeptRows } from '../new-manifest/late-writes.ts';

@@ -5,7 +5,6 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { BoundDevice, KeyDevice } from '../../../device/adapter.ts';
-import type { OpenDevices } from '../../../device/built-in/connection.ts';
 import {
   type Encryption,
   type FileMark,
@@ -14,6 +13,7 @@ import {
   type ReencryptionRecord,
   type ReencryptionState,
 } from '../../../device/built-in/file-record.ts';
+import type { OpenDevices } from '../../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../../device/built-in/files-adapter.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';

@@ -3,8 +3,8 @@
  * something new. The cut-over, the states of the files and the gate all go by its answer.
  */
 
+import type { ManifestRow } from '../../../device/built-in/described-files.ts';
 import type { Cells } from '../../../device/built-in/file-states.ts';
-import type { ManifestRow } from '../../../device/built-in/files-adapter.ts';
 import { quotedPath } from '../../../encoding/shell-word.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
 import { FileNames, listedPath } from '../../../storage/file-names.ts';

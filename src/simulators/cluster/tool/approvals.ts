@@ -1,7 +1,8 @@
 /** Submits the signed quorum tokens of `--approval` to the HSMs before the operation that needs them. */
 import { decodeTokenFile, type TokenFile } from '../../../adapters/cloudhsm/admin/quorum-tokens.ts';
 import { readNamedFile } from '../../named-files.ts';
-import { HsmRefusal, type KeyService, type NodeSession, type TokenApproval } from '../cluster.ts';
+import type { KeyService, NodeSession, TokenApproval } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import { serviceNumber } from '../quorum.ts';
 import { flagValue, type NodeWork, onEveryNode, type ToolCall } from './tool-call.ts';
 

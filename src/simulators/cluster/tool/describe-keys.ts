@@ -2,7 +2,7 @@
 import { boolOf, CKA_OF } from '../../../adapters/pkcs11/module/attribute-codec.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, kebabName } from '../../../keys/key-record.ts';
-import { HsmRefusal } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';
 import { type FoundKey, keyOf, reference, withAllAttributes } from './key-filter.ts';
 import { commonValue, type NodeWork, onEveryNode } from './tool-call.ts';

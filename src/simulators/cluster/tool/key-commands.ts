@@ -13,7 +13,7 @@ import { CKA, CKK, CKM, CKO } from '../../../adapters/pkcs11/module/constants.ts
 import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { parametersOf } from '../../../keys/curve.ts';
 import { attributeFromKebab } from '../../../keys/key-record.ts';
-import { HsmRefusal } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import { submitApprovals } from './approvals.ts';
 import { describeKeys, shownKey } from './describe-keys.ts';
 import { withKeyContext } from './key-context.ts';

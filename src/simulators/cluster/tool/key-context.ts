@@ -5,7 +5,7 @@
 import { CKU } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';
-import { HsmRefusal } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import type { ToolCall } from './tool-call.ts';
 
 /** A command with the PKCS#11 session in which it works on keys. */

@@ -10,7 +10,7 @@ import {
 import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { ATTRIBUTE_NAMES, type AttributeName, kebabName } from '../../../keys/key-record.ts';
-import { HsmRefusal } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';
 import { curveName, flagValues, usage } from './tool-call.ts';
 

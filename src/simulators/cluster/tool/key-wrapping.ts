@@ -9,7 +9,8 @@ import { CKG, CKK, CKM, CKO, CKR } from '../../../adapters/pkcs11/module/constan
 import { CryptokiError, type Mechanism } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../named-files.ts';
 import { publicTemplateFromPem, readPublicKey } from '../../pkcs11/key-components.ts';
-import { HsmRefusal, type SimulatedCluster } from '../cluster.ts';
+import type { SimulatedCluster } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import { submitApprovals } from './approvals.ts';
 import { shownKey } from './describe-keys.ts';
 import { withKeyContext } from './key-context.ts';

@@ -9,7 +9,8 @@ import {
 import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { attributeFromKebab } from '../../../keys/key-record.ts';
-import { HsmRefusal, type KeyGuard } from '../cluster.ts';
+import type { KeyGuard } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';
 import { flagValue, flagValues, numberAt, type ToolWords, upNodes, usage } from './tool-call.ts';
 

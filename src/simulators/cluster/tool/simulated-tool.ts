@@ -7,7 +7,8 @@ import { type AdminTool, ToolRefusal } from '../../../adapters/cloudhsm/admin/ad
 import { KEY_QUORUM_SENTENCE, QUORUM_SENTENCE } from '../../../adapters/cloudhsm/admin/administration.ts';
 import { CryptokiError } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { FileProblem } from '../../named-files.ts';
-import { HsmRefusal, type SimulatedCluster } from '../cluster.ts';
+import type { SimulatedCluster } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import { TOKEN_SECONDS } from '../quorum.ts';
 import {
   deleteKey,

@@ -5,7 +5,8 @@
 import { ToolFailure, type ToolLogin, type ToolOptions } from '../../../adapters/cloudhsm/admin/admin-tool.ts';
 import { curveOfParameters } from '../../../keys/curve.ts';
 import type { Curve } from '../../../keys/key-record.ts';
-import { type HsmNode, HsmRefusal, type NodeSession, type SimulatedCluster, type UserType } from '../cluster.ts';
+import type { HsmNode, NodeSession, SimulatedCluster, UserType } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 
 /**
  * A parsed command line. `key share --filter key-reference=0x1 --username u` is the command `key share` with two flags.

@@ -1,6 +1,7 @@
 /** The commands `user …` of the simulated tool. Their answers follow the user guide, `cloudhsm_cli-user-*`. */
 import { readNamedFile } from '../../named-files.ts';
-import { HsmRefusal, type HsmUser, type NodeSession } from '../cluster.ts';
+import type { HsmUser, NodeSession } from '../cluster.ts';
+import { HsmRefusal } from '../hsm-refusal.ts';
 import { changeEveryNode, readApproval } from './approvals.ts';
 import {
   type Command,

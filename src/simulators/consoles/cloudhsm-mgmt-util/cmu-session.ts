@@ -3,13 +3,8 @@
  * that are made with this tool. The tool makes each change on one server after the other, and the change may fail on
  * some servers.
  */
-import {
-  type HsmNode,
-  HsmRefusal,
-  type NodeSession,
-  type SimulatedCluster,
-  type UserType,
-} from '../../cluster/cluster.ts';
+import type { HsmNode, NodeSession, SimulatedCluster, UserType } from '../../cluster/cluster.ts';
+import { HsmRefusal } from '../../cluster/hsm-refusal.ts';
 import { type ConsoleCommand, Misuse } from '../command-line.ts';
 import type { Terminal } from '../console.ts';
 import type { Edition } from '../editions.ts';

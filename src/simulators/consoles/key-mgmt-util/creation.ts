@@ -17,7 +17,7 @@ import { readFacts } from '../../../adapters/pkcs11/objects/key-facts.ts';
 import { KEY_CLASSES } from '../../../keys/key-record.ts';
 import { spkiFromRsa, spkiSha256 } from '../../../keys/public-key.ts';
 import { AttestationRefusal, checkAttestation, readRoot, type ShownKey } from '../../cluster/attestation-check.ts';
-import { HsmRefusal } from '../../cluster/cluster.ts';
+import { HsmRefusal } from '../../cluster/hsm-refusal.ts';
 import { inPromises } from '../../pkcs11/direct-cryptoki.ts';
 import { type Flags, flag } from '../command-flags.ts';
 import { Misuse } from '../command-line.ts';

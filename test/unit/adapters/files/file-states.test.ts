@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { ListedFileOwner } from '../../../../src/adapters/files/listed/owner.ts';
 import { failsIfWrong } from '../../../../src/adapters/files/listed/writer.ts';
 import type { FileHistory } from '../../../../src/device/built-in/file-states.ts';
-import type { OwnedContext } from '../../../../src/gate/listed-data.ts';
+import type { OwnedContext } from '../../../../src/gate/file-context.ts';
 import { unconvertedFiles } from '../../../../src/gate/unconverted-files.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 

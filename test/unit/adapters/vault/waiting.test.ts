@@ -1,6 +1,7 @@
 /** Rate limits and standby nodes, on a clock that the tests move. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { Api, type Reply, type Request } from '../../../../src/adapters/vault/api.ts';
+import { Api } from '../../../../src/adapters/vault/api.ts';
+import type { Reply, Request } from '../../../../src/adapters/vault/messages.ts';
 import { Transit } from '../../../../src/adapters/vault/transit.ts';
 import type { Step } from '../../../../src/playbook/model.ts';
 import { withTimeout } from '../../../../src/workflows/calls/timeout.ts';

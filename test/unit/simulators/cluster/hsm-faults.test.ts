@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { CKM, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
-import type { HsmFault } from '../../../../src/simulators/cluster/hsm-faults.ts';
+import type { HsmFault } from '../../../../src/simulators/cluster/hsm-fault-plan.ts';
 import { aCluster, type Client, isListed, makeAes, PASSWORD } from '../../../support/cloudhsm/cluster-fixtures.ts';
 
 /** Longer than any test takes, so that nothing comes back by itself. */

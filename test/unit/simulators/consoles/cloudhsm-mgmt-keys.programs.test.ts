@@ -7,7 +7,8 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type HsmNode, HsmRefusal, type SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
+import type { HsmNode, SimulatedCluster } from '../../../../src/simulators/cluster/cluster.ts';
+import { HsmRefusal } from '../../../../src/simulators/cluster/hsm-refusal.ts';
 import { openCloudhsmMgmtUtil } from '../../../../src/simulators/consoles/cloudhsm-mgmt-util/open-cloudhsm-mgmt-util.ts';
 import { openKeyMgmtUtil } from '../../../../src/simulators/consoles/key-mgmt-util/open-key-mgmt-util.ts';
 import {

@@ -5,7 +5,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { HttpRequest } from '../../../../src/simulators/kms/kms-server.ts';
+import type { HttpRequest } from '../../../../src/simulators/kms/http-messages.ts';
 import { type HttpResponse, openKmsService, type SignatureMode } from '../../../../src/simulators/kms/kms-service.ts';
 import { textOf } from '../../../support/kms/kms-service-client.ts';
 

@@ -6,7 +6,8 @@
 import { boolAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA } from '../../../../adapters/pkcs11/module/constants.ts';
 import { encodeTemplate } from '../../../../adapters/pkcs11/module/nested-template.ts';
-import { type HsmNode, HsmRefusal, type NodeSession } from '../../../cluster/cluster.ts';
+import type { HsmNode, NodeSession } from '../../../cluster/cluster.ts';
+import { HsmRefusal } from '../../../cluster/hsm-refusal.ts';
 import { writeNamedFile } from '../../../named-files.ts';
 import {
   ALL_ATTRIBUTES,

@@ -1,13 +1,13 @@
 /** The commands for users and logins, and second factors (`-2fa`). */
 import {
   type HsmNode,
-  HsmRefusal,
   type HsmUser,
   type NodeSession,
   type SecondFactor,
   USER_TYPES,
   type UserType,
 } from '../../../cluster/cluster.ts';
+import { HsmRefusal } from '../../../cluster/hsm-refusal.ts';
 import { FileProblem, readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import { CMU_USER_HEADER, cmuUserRow } from '../../cluster-tools.ts';
 import { Misuse } from '../../command-line.ts';

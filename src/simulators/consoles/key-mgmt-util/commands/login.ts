@@ -1,7 +1,8 @@
 /** The commands loginHSM and logoutHSM, and those that need no key: listUsers, getCert and Error2String. */
 import { CKR, CKU } from '../../../../adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../adapters/pkcs11/module/cryptoki.ts';
-import { HsmRefusal, type NodeSession } from '../../../cluster/cluster.ts';
+import type { NodeSession } from '../../../cluster/cluster.ts';
+import { HsmRefusal } from '../../../cluster/hsm-refusal.ts';
 import { writeNamedFile } from '../../../named-files.ts';
 import { CERTIFICATE_KINDS, KMU_USER_HEADER, kmuUserRow } from '../../cluster-tools.ts';
 import { flag } from '../../command-flags.ts';

@@ -1,7 +1,7 @@
 /** Tests valid attestations, and every way in which an attestation can be invalid. */
 import { X509Certificate } from 'node:crypto';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { type Attestation, encodeStatement } from '../../../../../src/simulators/cluster/attestation.ts';
+import { encodeStatement } from '../../../../../src/simulators/cluster/attestation.ts';
 import {
   type AttestationQuestion,
   AttestationRefusal,
@@ -10,6 +10,7 @@ import {
   readRoot,
   type ShownKey,
 } from '../../../../../src/simulators/cluster/attestation-check.ts';
+import type { Attestation } from '../../../../../src/simulators/cluster/cluster.ts';
 import type { ClusterIdentity } from '../../../../../src/simulators/cluster/hsm-certificates.ts';
 
 import {

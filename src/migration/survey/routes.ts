@@ -1,0 +1,25 @@
+/** The routes among which a survey chooses for each key. */
+
+/** All routes. Routes that cause work for people come first, because reports list them in this order. */
+export const SURVEY_ROUTES = {
+  decide: 'needs a decision',
+  're-issue': 'replace, and certify the new key',
+  're-encrypt': 'replace, and re-encrypt the data',
+  clone: "copy with the vendor's tool",
+  'move-pair': 'moves as a key pair',
+  move: 'moves as a secret key',
+  nothing: 'nothing to do',
+} as const;
+
+export type SurveyRoute = keyof typeof SURVEY_ROUTES;
+
+export interface Choice {
+  readonly route: SurveyRoute;
+  readonly reason: string;
+  /** Name of the device that the key can go to. */
+  readonly to?: string;
+  /** The name of the playbook that moves or replaces the key, or the vendor's command that copies it. */
+  readonly by?: string;
+  /** True if the destination takes no key of this type. */
+  readonly refusesType?: true;
+}
