@@ -10,10 +10,12 @@ import { moduleFunction } from './join/module-function.mjs';
 import { JOINED_PACKAGES, packageFunction } from './join/package-function.mjs';
 
 const ROOT = join(import.meta.dirname, '..');
-const JOINED = join(ROOT, 'dist/joined');
+/** Tests name a copy of dist/ into which they have put a fault. */
+const [, , DIST = join(ROOT, 'dist')] = process.argv;
+const JOINED = join(DIST, 'joined');
 const HOST = 'adapters/pkcs11/host/host-main.js';
 
-const read = (path) => readFileSync(join(ROOT, path), 'utf8');
+const read = (folder, path) => readFileSync(join(folder, path), 'utf8');
 const compiledName = (source) => source.replace(/\.ts$/, '.js');
 
 // The compiler leaves the output of deleted sources in dist/.
@@ -22,12 +24,12 @@ const names = readdirSync(join(ROOT, 'src'), { recursive: true })
   .map(compiledName)
   .sort();
 const modules = new Map([
-  ...names.map((name) => [name, moduleFunction(name, read(`dist/${name}`))]),
+  ...names.map((name) => [name, moduleFunction(name, read(DIST, name))]),
   ...JOINED_PACKAGES.map((name) => [name, packageFunction(name, ROOT)]),
 ]);
 
 const core = new Set(
-  read('test/core-modules.txt')
+  read(ROOT, 'test/core-modules.txt')
     .split('\n')
     .map((line) => compiledName(line.replace(/^(?:src|node_modules)\//, ''))),
 );

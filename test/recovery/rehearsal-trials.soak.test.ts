@@ -4,7 +4,7 @@
  *
  * CI has this kind of test in rehearse.long.test.ts and playbook-trials.long.test.ts.
  */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test, vi } from 'vitest';
@@ -110,6 +110,7 @@ function programWith({ file, changes }: Bug, copy: string): string {
     code = code.replace(right, () => wrong);
   }
   writeFileSync(path, code);
+  execFileSync(process.execPath, [join(REPOSITORY, 'scripts/join-modules.mjs'), join(copy, 'dist')]);
   return join(copy, 'dist/main.js');
 }
 
