@@ -1,6 +1,6 @@
 /**
- * `npm run release` builds the files of a release from the current commit. docs/release.md describes them. The build
- * runs in a copy of the commit, so that nothing else in this folder can get into a release.
+ * `npm run release` builds the files of a release from the current commit. scripts/release/README.md describes them.
+ * The build runs in a copy of the commit, so that nothing else in this folder can get into a release.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

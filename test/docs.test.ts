@@ -1,14 +1,16 @@
 /** Tests the documentation: generated parts are up to date, everything that it mentions exists, and its links work. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, normalize } from 'node:path';
+import { basename, dirname, join, normalize } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
+import { declaredProgram } from '../scripts/docs/declared-commands.ts';
 import { generateDocuments } from '../scripts/docs/documents.ts';
 import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
-import { createProgram } from '../src/cli/command-line.ts';
-import type { Shell } from '../src/cli/shell.ts';
+import { generateManPages } from '../scripts/docs/man-pages.ts';
+import { generateMovedPages } from '../scripts/docs/moved-pages.ts';
 import { ERROR_CODES } from '../src/errors/codes.ts';
 import { NEEDS } from '../src/gate/needs.ts';
+import { FINDING_HELP } from '../src/ledger/finding-help.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { modulesNamed } from '../src/storage/pkcs11-modules.ts';
 import { commandsOf, PAGES } from './manual/page.ts';
@@ -21,6 +23,7 @@ import {
   readFileLinks,
   readHeadingLinks,
   readShellCommands,
+  readTable,
 } from './support/repository/markdown.ts';
 import { temporaryFolder } from './support/runner/temporary-folder.ts';
 
@@ -68,7 +71,7 @@ describe('the reference of playbooks, devices files and actions', () => {
   });
 });
 
-describe('docs/audit.md', () => {
+describe('src/AUDIT.md', () => {
   test('has the table of needs, and the manual says what meets each need', () => {
     const rowsOf = (page: string): readonly string[][] =>
       (/^\| need \|.*\n.*\n((?:\|.*\n)+)/m.exec(read(page))?.[1] ?? '')
@@ -81,10 +84,10 @@ describe('docs/audit.md', () => {
             .slice(1, -1)
             .map((cell) => cell.trim()),
         );
-    expect(rowsOf('docs/audit.md').map(([name, , blocks, warns]) => [name, blocks, warns])).toEqual(
+    expect(rowsOf('src/AUDIT.md').map(([name, , blocks, warns]) => [name, blocks, warns])).toEqual(
       Object.entries(NEEDS).map(([name, { blocks, warns }]) => [name, blocks.join(', '), warns.join(', ')]),
     );
-    expect(rowsOf('docs/5-retire/gate.md').map(([title]) => title)).toEqual(
+    expect(rowsOf('docs/4-check/check.md').map(([title]) => title)).toEqual(
       Object.values(NEEDS).map(({ title }) => title),
     );
   });
@@ -94,7 +97,7 @@ describe('docs/audit.md', () => {
     const inCode = [...read('src/proof/prove.ts').matchAll(/^ {2}(\w+): \[([^\]]+)\]/gm)].map(
       ([, purpose, row = '']) => [purpose, ...namesIn(row, /by\.(\w+)/g)],
     );
-    const table = /^\| purpose \|.*\n(?:\|.*\n)+/m.exec(read('docs/audit.md'))?.[0] ?? '';
+    const table = /^\| purpose \|.*\n(?:\|.*\n)+/m.exec(read('src/AUDIT.md'))?.[0] ?? '';
     const onPage = [...table.matchAll(/^\| `(\w+)` \|.*\|(.*)\|$/gm)].map(([, purpose, row = '']) => [
       purpose,
       ...namesIn(row, /`(\w+)`/g),
@@ -127,9 +130,9 @@ describe('docs/1-start/troubleshooting.md', () => {
   });
 });
 
-describe('docs/1-start/glossary.md', () => {
+describe('the glossary', () => {
   test('has its terms in alphabetical order', () => {
-    const terms = (read('docs/1-start/glossary.md').match(/^## .*/gm) ?? []).map((term) =>
+    const terms = readTable(read('docs/1-start/how-it-works.md'), 'Glossary').map(([term = '']) =>
       term.toLowerCase().replaceAll('-', ''),
     );
     expect(terms).not.toEqual([]);
@@ -137,14 +140,32 @@ describe('docs/1-start/glossary.md', () => {
   });
 });
 
-describe('CONTRIBUTING.md', () => {
+describe('src/KEY-TYPES.md', () => {
   test('names only files that exist as the places of a key type', () => {
-    const rows = [...read('CONTRIBUTING.md').matchAll(/^\|[^|]+\| `((?:src|playbooks)[\w/-]*)` \|(.*)\|$/gm)];
+    const rows = [...read('src/KEY-TYPES.md').matchAll(/^\|[^|]+\| `((?:src|playbooks)[\w/-]*)` \|(.*)\|$/gm)];
     const paths = rows.flatMap(([, folder = '', files = '']) =>
       [...files.matchAll(/`([\w/-]+\.(?:ts|yaml))`/g)].map(([, file = '']) => join(folder, file)),
     );
     expect(paths).not.toEqual([]);
     expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+});
+
+describe('the man pages', () => {
+  test('are in the package, and none is left of a command that no longer exists', () => {
+    const generated = generateManPages().map(({ path }) => basename(path));
+    expect(readdirSync(join(ROOT, 'man/man1')).sort()).toEqual(generated.sort());
+    expect(JSON.parse(read('package.json')).files).toContain('man');
+  });
+
+  test('have the usage, the options and the examples of a command', () => {
+    const page = read('man/man1/keyferry-migrate.1').replaceAll('\\-', '-');
+    for (const text of [
+      'migrate\\fR [options] [PLAN]',
+      '\\fB--dry-run\\fR\nonly show',
+      '\nkeyferry migrate friday.plan\n',
+    ])
+      expect(page).toContain(text);
   });
 });
 
@@ -156,8 +177,7 @@ describe('exit codes', () => {
 });
 
 describe('the documentation', () => {
-  const silent = { write: () => Promise.resolve(), columns: () => 100 };
-  const program = createProgram({ io: { stdout: silent, stderr: silent }, exitCode: 0 } as unknown as Shell);
+  const program = declaredProgram();
   const manifest = JSON.parse(read('package.json'));
   const known = { program, npmScripts: Object.keys(manifest.scripts) };
 
@@ -176,14 +196,31 @@ describe('the documentation', () => {
 
   test('has a test that runs the commands of each page', () => {
     const withCommands = PAGES.filter((page) => commandsOf(page).length > 0);
-    expect(withCommands.sort()).toEqual([...Object.keys(FIXTURES), ...Object.keys(RUN_ELSEWHERE)].sort());
+    expect(withCommands.sort()).toEqual(Object.keys({ ...FIXTURES, ...RUN_ELSEWHERE }).sort());
     expect(Object.values(RUN_ELSEWHERE).filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   });
 
-  test('lists every page in the index', () => {
-    const listed = [INDEX, 'README.md', ...readFileLinks(read(INDEX)).map((link) => join('docs', link))];
-    const pages = PAGES.filter((page) => !/\/(adr|actions)\/(?!README)/.test(page));
+  test('lists every page in the index, or among the pages for maintainers', () => {
+    const linksOf = (page: string): string[] => readFileLinks(read(page)).map((link) => join(dirname(page), link));
+    const moved = generateMovedPages().map(({ path }) => path);
+    const listed = [INDEX, 'README.md', ...linksOf(INDEX), ...linksOf('CONTRIBUTING.md'), ...moved];
+    const pages = PAGES.filter((page) => !/(decisions|actions)\/(?!README)/.test(page));
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+  });
+
+  test('has the rows of the upgrade page in one table, with the newest version first', () => {
+    const page = read('docs/upgrade.md');
+    const versions = readTable(page, 'What applies to your version').map(([version = '']) => version);
+    expect(page.match(/^\|---/gm)).toHaveLength(1);
+    expect(
+      versions.filter(
+        (version) =>
+          !read('CHANGELOG.md').includes(`
+## ${version}
+`),
+      ),
+    ).toEqual([]);
+    expect(versions).toEqual(versions.toSorted((one, other) => other.localeCompare(one, 'en', { numeric: true })));
   });
 
   test('names the version of the package in the changelog and in each package file', () => {
@@ -274,13 +311,38 @@ describe('the text of the documentation', () => {
     expect(broken).toEqual([]);
   });
 
+  test.each(Object.entries(FINDING_HELP))('has the heading to which the help of %s leads', (_, { page }) => {
+    const [path = '', heading] = page.split('#');
+    expect([undefined, ...readAnchors(read(path))]).toContain(heading);
+  });
+
+  // Screens of released versions, or playbooks and devices files that people have copied, name these pages.
+  test.each([
+    ['docs/1-start/devices-file.md', 'PINs and other secrets'],
+    ['docs/2-move/keystores.md', 'adapter: keystore'],
+    ['docs/2-move/kms.md', 'cannot decrypt what an HSM has encrypted'],
+    ['docs/2-move/vault.md', 'keyferry: Vault as the target'],
+    ['docs/2-move/yubihsm.md', 'Which keys can move'],
+    ['docs/7-automate/fleet.md', 'TEMPORAL_ADDRESS'],
+    ['docs/7-automate/playbooks.md', 'Write a playbook'],
+    ['docs/8-reference/pkcs11.md', 'Devices that pad keys'],
+    ['docs/8-reference/serial-numbers.md', 'pkcs11.md#equal-serial-numbers'],
+    ['docs/8-reference/settings.md', 'Settings of each driver'],
+    ['docs/devices.md', '8-reference/pkcs11.md'],
+    ['docs/fleet.md', '7-automate/fleet.md'],
+    ['docs/keystores.md', '2-move/keystores.md'],
+    ['docs/kms.md', '2-move/kms.md'],
+    ['docs/vault.md', '2-move/vault.md'],
+    ['docs/yubihsm.md', '2-move/yubihsm.md'],
+  ])('still leads from %s to its topic', (path, topic) => expect(read(path)).toContain(topic));
+
   test.each(PAGES)('closes every code block: %s', (path) => {
     expect(() => readFences(read(path))).not.toThrow();
   });
 
   test('lists every decision in the list of decisions', () => {
-    const listed = readFileLinks(read('docs/adr/README.md'));
-    const present = readdirSync(join(ROOT, 'docs/adr')).filter((name) => /^\d{4}-/.test(name));
+    const listed = readFileLinks(read('decisions/README.md'));
+    const present = readdirSync(join(ROOT, 'decisions')).filter((name) => /^\d{4}-/.test(name));
     expect(listed.sort()).toEqual(present.sort());
   });
 

@@ -138,7 +138,7 @@ const factsOf = (action: ActionSpec): string[] =>
     `Effect: ${action.effect}.`,
     action.establishes === undefined
       ? ''
-      : `Tells the [ledger](../findings.md#the-ledger): ${FACTS[action.establishes]}.`,
+      : `Tells the [ledger](../../1-start/how-it-works.md#the-state-directory): ${FACTS[action.establishes]}.`,
     action.role?.kind === 'check' ? 'Check.' : '',
     action.exposes === undefined ? '' : `**Exposes keys${action.isForPeople === true ? ' to people' : ''}.**`,
     action.pointOfNoReturn === true ? '**Cannot be undone.**' : '',

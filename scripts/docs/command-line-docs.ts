@@ -2,13 +2,12 @@
  * docs/8-reference/command-line.md: every command and option as the program declares them, the exit codes, and what
  * `--json` prints.
  */
-import type { Argument, Command } from 'commander';
-import { createProgram } from '../../src/cli/command-line.ts';
-import type { Shell } from '../../src/cli/shell.ts';
+import type { Command } from 'commander';
 import { SURVEY_COLUMNS } from '../../src/migration/survey/survey-csv.ts';
 import { ALL_RUNS_COLUMNS } from '../../src/report/all-runs.ts';
 import { REPORT_COLUMNS } from '../../src/report/csv.ts';
 import { MAPPING_COLUMNS } from '../../src/report/mapping.ts';
+import { argumentTerm, declaredProgram, listedCommands } from './declared-commands.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { EXIT_CODE_PRECEDENCE, EXIT_CODES } from './exit-codes.ts';
 import { cell } from './shape-table.ts';
@@ -18,7 +17,7 @@ const INTRODUCTION = `# The command line
 <!-- Generated from src/cli/main-commands.ts by: npm run generate -->
 
 This page lists every command with its options, and then the exit codes and the output for scripts. \`keyferry COMMAND --help\` explains one command in more
-detail, with examples. If you are new to keyferry, begin with [a first migration](../1-start/migrate.md).
+detail, with examples. If you are new to keyferry, read [how a migration works](../1-start/how-it-works.md).
 
 Scripts can rely on the commands, options, exit codes and JSON fields. Later versions may add new ones, but they never rename or remove any.
 
@@ -66,16 +65,11 @@ const JSON_FIELDS: readonly (readonly [command: string, form: string])[] = [
 ];
 
 export function generateCommandLineDocs(): GeneratedFile {
-  const silent = { write: () => Promise.resolve(), columns: () => 100 };
-  const program = createProgram({ io: { stdout: silent, stderr: silent }, exitCode: 0 } as unknown as Shell);
+  const program = declaredProgram();
   const parts = [
     INTRODUCTION,
     `## Options of every command\n\n${optionTable(program)}`,
-    ...program
-      .createHelp()
-      .visibleCommands(program)
-      .filter((command) => command.name() !== 'help')
-      .flatMap((command) => sections(command)),
+    ...listedCommands(program).flatMap((command) => sections(command)),
     exitCodes(),
     jsonFields(),
     csvColumns(),
@@ -106,11 +100,6 @@ function optionTable(command: Command): string {
   );
   const all = [...named, ...rows];
   return all.length === 0 ? '' : `| argument or option | meaning |\n|---|---|\n${all.join('\n')}\n`;
-}
-
-function argumentTerm(argument: Argument): string {
-  const name = `${argument.name()}${argument.variadic ? '...' : ''}`;
-  return argument.required ? `<${name}>` : `[${name}]`;
 }
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
@@ -149,7 +138,7 @@ explanation:
 | \`canGo\` | True only if nothing on the old device is still needed. |
 | \`open\` | The number of objects for which you still need the old device. |
 | \`waitingFor\` | The things that people must do before the migration can continue. |
-| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../1-start/migrate.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
+| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../1-start/how-it-works.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
 | \`edit\` | The block of YAML for these tasks, if they need one. Its \`lines\` belong into \`file\`, after the line \`afterLine\`, in place of \`replacedLines\` lines. |
 | \`next\` | The next command, or null if nothing is left. |
 | \`cannotBeUndone\` | In a plan of \`migrate\`: the sentences about what cannot be undone. |

@@ -26,7 +26,7 @@ export function generateDevicesFileDocs(adapters: Readonly<Record<string, Adapte
     return chosen.map((driver, index) => driverSection(driver, chosen.slice(0, index), links)).join('\n\n');
   };
   return [
-    withGeneratedParts('docs/2-move/other-hosts.md', { host: shapeTable(HOST_SETTINGS, new Map(), 'setting') }),
+    withGeneratedParts('docs/1-start/devices-file.md', { host: shapeTable(HOST_SETTINGS, new Map(), 'setting') }),
     withGeneratedParts('docs/8-reference/settings.md', {
       drivers: sectionsOf(real, ''),
       shared: [...shared].map(sharedSection).join('\n\n'),

@@ -6,22 +6,34 @@ import { generateCatalogue } from './catalogue.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
+import { generateFindingDocs } from './finding-docs.ts';
+import { inputTable } from './input-docs.ts';
+import { generateLimitDocs } from './limit-docs.ts';
+import { generateManPages } from './man-pages.ts';
+import { generateMovedPages } from './moved-pages.ts';
 import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts';
+import { generateReadme } from './readme.ts';
 import { generateRouteDocs } from './routes.ts';
 import { generateStateDocs } from './state-docs.ts';
 
 const ADAPTERS = await loadAdapters();
 const CATALOGUE = await generateCatalogue();
+const INPUTS = await inputTable();
 
 export function generateDocuments(): readonly GeneratedFile[] {
   return [
     generateCommandLineDocs(),
     generateErrorDocs(),
     generatePlaybookDocs(),
-    generateMigrationDocs(),
+    generateMigrationDocs(INPUTS),
+    generateFindingDocs(),
+    generateLimitDocs(),
+    generateReadme(),
     generateRouteDocs(),
     generateStateDocs(),
     CATALOGUE,
+    ...generateMovedPages(),
+    ...generateManPages(),
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),
   ];

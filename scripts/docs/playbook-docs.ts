@@ -28,8 +28,11 @@ export function generatePlaybookDocs(): GeneratedFile {
   });
 }
 
-export const generateMigrationDocs = (): GeneratedFile =>
-  withGeneratedParts('docs/8-reference/migration-file.md', { migration: shapeTable(MIGRATION, new Map(), 'field') });
+export const generateMigrationDocs = (inputs: string): GeneratedFile =>
+  withGeneratedParts('docs/8-reference/migration-file.md', {
+    migration: shapeTable(MIGRATION, new Map(), 'field'),
+    inputs,
+  });
 
 const list = (all: readonly string[]): string => all.map((name) => `\`${name}\``).join(', ');
 const typed = (fields: Readonly<Record<string, string>>): string =>

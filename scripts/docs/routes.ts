@@ -1,6 +1,6 @@
 /**
- * docs/2-move/routes.md: every source by every target by key type. test/integration/migration/routes.long.test.ts runs
- * each cell on simulated devices, and fails if this table says something else.
+ * docs/2-move/mechanisms.md: every source by every target by key type. test/integration/migration/routes.long.test.ts
+ * runs each cell on simulated devices, and fails if this table says something else.
  */
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
@@ -39,7 +39,7 @@ const OBSTACLES: readonly Obstacle[] = [
     concerns: ({ source, target, kind }) =>
       ['yubihsm', 'vault'].includes(source) && target === 'kms' && ['AES', 'HMAC'].includes(kind),
     inPlan: /for private keys only/,
-    text: 'This source can wrap keys only with the RSA-AES key wrap, but AWS KMS accepts secret keys only with RSA-OAEP. First copy the key to a PKCS#11 HSM\n   with `to-hsm -i extractable=true`. Then move it from there with `to-kms`.',
+    text: 'This source can wrap keys only with the RSA-AES key wrap, but AWS KMS accepts secret keys only with RSA-OAEP. With `--allow-plaintext`,\n   `migrate` still moves the AES keys of a YubiHSM there, through the memory of this computer. Otherwise, copy the key to a PKCS#11 HSM with\n   `to-hsm -i extractable=true`, and move it from there with `to-kms`.',
   },
 ];
 
@@ -64,10 +64,5 @@ export function generateRouteDocs(): GeneratedFile {
     '',
     ...OBSTACLES.map(({ text }, index) => `${index + 1}. ${text}`),
   ];
-  const successors = [
-    `| from | ${TARGETS.map((target) => `to ${target}`).join(' | ')} |`,
-    `|---|${TARGETS.map(() => '---|').join('')}`,
-    ...REPLACED.map((source) => `| ${source} | ${TARGETS.map(() => KINDS.join(', ')).join(' | ')} |`),
-  ];
-  return withGeneratedParts('docs/2-move/routes.md', { routes: table.join('\n'), successors: successors.join('\n') });
+  return withGeneratedParts('docs/2-move/mechanisms.md', { routes: table.join('\n') });
 }

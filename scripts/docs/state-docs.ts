@@ -16,7 +16,7 @@ const INTRODUCTION = `# The state directory
 This page lists every record in the state directory, which is the folder \`.keyferry\` unless you name another with \`--home\`. A \`*\` in a path stands for a name
 that keyferry chooses. The column **with a database** applies to [computers that share a journal](../7-automate/several-machines.md).
 
-[Keep the whole folder](../5-retire/retire.md#keep-the-state-directory) until the old device is out of service. If it is lost, read
+[Keep the whole folder](../1-start/how-it-works.md#the-state-directory) until the old device is out of service. If it is lost, read
 [what to do without it](../1-start/troubleshooting.md#the-state-directory-is-lost-or-damaged).
 
 | path | content | format | with a database | if the folder is copied | if the record is lost |

@@ -1,6 +1,6 @@
 /**
  * The open devices without those from which a run takes the key away. Needs look for copies only here, and only this
- * file can construct a proof. docs/audit.md gives the reason for each kind of proof that rests on a record or a person.
+ * file can construct a proof. src/AUDIT.md gives the reason for each kind of proof that rests on a record or a person.
  */
 import { relative } from 'node:path';
 import type { BoundDevice } from '../device/adapter.ts';

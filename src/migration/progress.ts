@@ -15,7 +15,7 @@ import type { KeyList, Listing } from '../plan-model/key-list.ts';
 import { migrationOf, type PlanHead, stageOf } from '../plan-model/model.ts';
 import { readMigration, refuseTrustInput } from '../playbook/migration-file.ts';
 import { routesBetween } from '../playbook/shipped.ts';
-import { isConverting, STAGE_NAMES } from '../playbook/stages.ts';
+import { isConverting, OWN_INPUTS, STAGE_NAMES } from '../playbook/stages.ts';
 import { suggestion } from '../schema/nearest.ts';
 import type { Caller } from '../session/caller.ts';
 import { namedDevice } from '../session/devices/open-devices.ts';
@@ -64,8 +64,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   requireKnownChanges(givenInputs(work));
   requireKnownHash(givenInputs(work));
   await requireKnownOmissions(givenInputs(work));
-  // The migration reads these inputs itself, even if none of its playbooks declares them.
-  const known = new Set<string>(['allow_changed', 'without_certificates', 'elsewhere']);
+  const known = new Set<string>(OWN_INPUTS);
   const hasOwnInputsOnly = given.every((name) => known.has(name));
   const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
   for (const stage of hasOwnInputsOnly && migration.playbooks === undefined ? [] : stages)

@@ -189,7 +189,7 @@ class RuleWalker {
 }
 
 /** Longest pattern and longest text for `matches()`, in characters. */
-const MAX_PATTERN = 200;
+export const MAX_PATTERN = 200;
 export const MAX_SUBJECT = 256;
 /**
  * The largest number of ways in which a pattern may be matched at one position. For a text of MAX_SUBJECT characters,

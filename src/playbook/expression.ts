@@ -20,7 +20,7 @@ import type { Expression, Reference, Scope } from './model.ts';
 import { Problems, type SourcePlace } from './source-tree.ts';
 import type { Symbols, View } from './symbols.ts';
 
-const MAX_LENGTH = 2000;
+export const MAX_LENGTH = 2000;
 
 export interface ExpressionSource {
   readonly source: string;

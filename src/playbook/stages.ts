@@ -33,6 +33,9 @@ export const STAGES: Readonly<Record<StageName, Row>> = TABLE;
 /** The stages run in this order. */
 export const STAGE_NAMES = Object.keys(TABLE) as readonly StageName[];
 
+/** A migration reads these inputs itself, even if none of its playbooks declares them. */
+export const OWN_INPUTS = ['allow_changed', 'without_certificates', 'elsewhere'] as const;
+
 /** An unknown stage in a stored run counts as a retirement, because nothing shows that it keeps the keys. */
 const kindOf = (stage: string): StageKind => (Object.hasOwn(TABLE, stage) ? TABLE[stage as StageName].kind : 'retire');
 

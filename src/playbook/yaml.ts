@@ -15,7 +15,7 @@ export interface YamlOptions {
   readonly expressionKeys?: readonly string[];
 }
 
-const MAX_DEPTH = 40;
+export const MAX_DEPTH = 40;
 const TOO_DEEP = `the file is nested too deeply: at most ${MAX_DEPTH} levels are allowed`;
 
 /**

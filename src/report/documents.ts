@@ -295,7 +295,7 @@ export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind'
   readonly needs: readonly ExplainedNeed[];
 }
 
-/** `text` is the proof, the reason why the need is open, or the cause, in words. docs/audit.md lists the names. */
+/** `text` is the proof, the reason why the need is open, or the cause, in words. src/AUDIT.md lists the names. */
 export type ExplainedNeed = Readonly<Record<'need' | 'title' | 'text', string>> &
   (
     | { readonly state: 'met'; readonly proof: string }

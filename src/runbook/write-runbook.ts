@@ -114,7 +114,7 @@ function stepByStep(items: readonly (readonly (readonly Headed[])[])[]): Headed[
 }
 
 /** The limit on the number of keys. Nobody types more keys by hand, and all entries are kept in memory. */
-const MAX_KEYS = 10_000;
+export const MAX_KEYS = 10_000;
 
 interface Walk {
   /** The entries of each step, in order. */

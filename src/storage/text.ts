@@ -7,7 +7,7 @@ import type { Problems, SourcePlace } from '../errors/problems.ts';
 import { declaredEncoding, readNamedFile } from './read-file.ts';
 
 /** Larger than any playbook. The limit is needed because the YAML parser takes quadratic time for some inputs. */
-const MAX_BYTES = 1_048_576;
+export const MAX_BYTES = 1_048_576;
 
 /** Stops reading when the file is too large. Throws `file-unreadable`. */
 export function readSource(path: string): Uint8Array {

@@ -12,6 +12,10 @@ export interface PageFixture {
   readonly before?: Readonly<Record<string, Work>>;
   /** The exit codes of a command, one for each time that the page types it. The default is 0. */
   readonly exitCodes?: Readonly<Record<string, readonly number[]>>;
+  /** The reader presses Ctrl-C during this command, when its first item has ended. */
+  readonly interrupts?: string;
+  /** The test ends at this heading, and the test that pages.ts names runs the rest of the page. */
+  readonly endsAt?: string;
   /** Checks what the printed output does not show. `reader.seen` has the output of the page. */
   readonly check?: Work;
 }

@@ -11,6 +11,7 @@ const VARYING: readonly (readonly [name: string, pattern: RegExp])[] = [
   ['DATE', /\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::[\d.]+)?(?:Z| UTC)?)?/g],
   ['HEX', /\b(?:[0-9a-f]{4,}(?:-[0-9a-f]{4,}){3,}|(?:0x)?[0-9a-f]{6,}|[0-9a-f]{1,5}(?=…))\b/g],
   ['DURATION', /(?:\b[\d.]+ (?:ms|s|min)\b ?)*\b[\d.]+ (?:ms|s|min)\b/g],
+  ['PROGRESS', /(?<=Paused after DURATION: )\d+ migrated, (?:\d+ on their way, )?\d+ to do/g],
   ['YUBIHSM_ID', /(?<=0x)[0-9a-f]{4}\b|\b[0-9a-f]{4}(?= private )/g],
 ];
 

@@ -19,9 +19,13 @@ export interface PrintedFile {
   readonly isAppended: boolean;
 }
 
+const filesUnder = (folder: string): readonly string[] =>
+  readdirSync(join(REPOSITORY, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
+
+/** The manual, and the pages for maintainers. */
 export const PAGES: readonly string[] = [
   ...readdirSync(REPOSITORY),
-  ...readdirSync(join(REPOSITORY, 'docs'), { recursive: true, encoding: 'utf8' }).map((name) => join('docs', name)),
+  ...['docs', 'decisions', 'src', 'bench', 'scripts', 'test/modules'].flatMap(filesUnder),
 ].filter((name) => name.endsWith('.md'));
 
 export const textOf = (page: string): string => readFileSync(join(REPOSITORY, page), 'utf8');
@@ -50,6 +54,10 @@ export function stepsIn({ language, info, text, line: opening }: Fence): readonl
 
 export const stepsOf = (page: string): readonly (PrintedCommand | PrintedFile)[] =>
   readFences(textOf(page)).flatMap(stepsIn);
+
+/** Returns the steps above a heading of the second level. */
+export const stepsBefore = (page: string, heading: string): readonly (PrintedCommand | PrintedFile)[] =>
+  readFences(textOf(page).split(`\n## ${heading}\n`)[0] ?? '').flatMap(stepsIn);
 
 export const commandsOf = (page: string): readonly PrintedCommand[] =>
   stepsOf(page).filter((step) => 'command' in step);

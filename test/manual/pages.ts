@@ -1,21 +1,20 @@
 /** Says which test runs the commands of each page of the manual. */
 import type { PageFixtures } from './fixture.ts';
-import { MOVES } from './fixtures/moves.ts';
-import { RECIPES } from './fixtures/recipes.ts';
-import { REFERENCE } from './fixtures/reference.ts';
-import { STORES } from './fixtures/stores.ts';
+import { AUTOMATION } from './fixtures/automation.ts';
+import { DEVICES } from './fixtures/devices.ts';
+import { TASKS } from './fixtures/tasks.ts';
 import { WHOLE_JOB } from './fixtures/whole-job.ts';
 
 /** test/manual/commands.long.test.ts runs these pages. */
-export const FIXTURES: PageFixtures = { ...WHOLE_JOB, ...RECIPES, ...MOVES, ...STORES, ...REFERENCE };
+export const FIXTURES: PageFixtures = { ...WHOLE_JOB, ...TASKS, ...DEVICES, ...AUTOMATION };
 
-/** Maps the other pages with commands to the file that runs them. */
+/** Maps each page that has other commands to the file that runs them. */
 export const RUN_ELSEWHERE: Readonly<Record<string, string>> = {
   'CONTRIBUTING.md': '.ci/run',
   'docs/benchmark.md': 'test/manual/npm-commands.soak.test.ts',
-  'docs/release.md': 'test/release/archive.soak.test.ts',
+  'scripts/release/README.md': 'test/release/archive.soak.test.ts',
   'docs/1-start/install.md': 'test/release/archive.soak.test.ts',
-  'docs/2-move/other-hosts.md': 'test/integration/device-hosts/host-recipes.long.test.ts',
+  'docs/1-start/devices-file.md': 'test/integration/device-hosts/host-recipes.long.test.ts',
   'docs/3-replace/applications.md': 'test/applications/recipe.ts',
   'docs/7-automate/fleet.md': 'integrations/temporal/test/page.test.ts',
 };

@@ -7,6 +7,7 @@ import { expect, onTestFinished } from 'vitest';
 import { type CliResult, installCli, REPOSITORY, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
+import type { PrintedFile } from './page.ts';
 
 /** The width of the reader's terminal. Wider output would not fit into a rendered page. */
 const COLUMNS = 110;
@@ -32,6 +33,10 @@ export class Reader {
     writeFileSync(path, content, { mode });
   }
 
+  save({ path, text, isAppended }: PrintedFile): void {
+    this.write(path, (isAppended ? this.read(path) : '') + text);
+  }
+
   read(name: string): string {
     return readFileSync(join(this.dir, name), 'utf8');
   }
@@ -51,6 +56,15 @@ export class Reader {
     this.seen += stdout + stderr;
     expect(code, `${command}\n${stdout.slice(-2000)}${stderr.slice(-2000)}`).toBe(exitCode);
     return (stdout + stderr).replaceAll(this.#root, '/home/anna').replaceAll(REPOSITORY, '/opt/keyferry/');
+  }
+
+  /** Presses Ctrl-C when the first item of a run has ended, and returns the result that the command prints. */
+  async interrupt(command: string): Promise<string> {
+    const signals = [{ signal: 'SIGINT', kind: 'item', nth: 1 }] as const;
+    const started = startCli(this.#argumentsOf(command), { cwd: this.dir, env: this.env, signals });
+    const { code, stdout, stderr } = await started.result;
+    expect(code, stdout + stderr).toBe(130);
+    return stdout;
   }
 
   async #run(command: string): Promise<CliResult> {

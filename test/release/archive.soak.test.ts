@@ -60,7 +60,7 @@ function cloneTo(folder: string): void {
   symlinkSync(join(REPOSITORY, 'node_modules'), join(folder, 'node_modules'));
 }
 
-const [, building, , ...inRelease] = commandsOf('docs/release.md');
+const [, building, , ...inRelease] = commandsOf('scripts/release/README.md');
 const digesting = inRelease.pop() as PrintedCommand;
 const BUILD = `${building?.command.replace('/opt/node/bin/node', process.execPath)}`;
 
@@ -121,6 +121,11 @@ function expectWholeMigration(installed: string, job: string, runtime: object): 
 
 test('the archive runs the demo and a whole migration between SoftHSM tokens, with nothing else on the PATH', () => {
   expectWholeMigration(installed, join(dir, 'job'), runtimeOf(process.execPath));
+});
+
+test('the archive has the man pages', () => {
+  expect(run(installed, 'cat man/man1/keyferry.1')).toContain('keyferry\\-migrate(1)');
+  expect(run(installed, 'cat man/man1/keyferry-migrate.1')).toContain('.SH OPTIONS');
 });
 
 test("an archive with conda-forge's Node.js 24 does the same after the environment is gone", async () => {

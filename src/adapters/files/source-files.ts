@@ -13,7 +13,7 @@ import { readManifest, shownCell } from './manifest.ts';
 const LOOKED_UP = 64;
 
 /** A manifest with more rows for one file is refused: a spreadsheet has probably filled the whole column. */
-const SAME_FILE_ROWS = 100;
+export const SAME_FILE_ROWS = 100;
 /** PATH_MAX of Linux. */
 const MAX_PATH = 4096;
 

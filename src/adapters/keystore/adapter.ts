@@ -13,7 +13,7 @@ import { generate, mechanismNamed, wrap } from './key-operations.ts';
 import { Keystore } from './keystore.ts';
 import { readKeystore } from './read-keystore.ts';
 
-const MORE_KEY_PASSWORDS = [2, 3, 4, 5, 6, 7, 8, 9].map((number) => `key-password-${number}`);
+export const MORE_KEY_PASSWORDS = [2, 3, 4, 5, 6, 7, 8, 9].map((number) => `key-password-${number}`);
 
 const settings = object({
   path: required(path('The PKCS#12, JKS, PEM, OpenSSH or JWK file')),

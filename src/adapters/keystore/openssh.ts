@@ -7,7 +7,7 @@ import { completeRsa } from './rsa-numbers.ts';
 
 const MAGIC = 'openssh-key-v1\0';
 /** The derivation cannot be interrupted, and a round takes about 20 ms. ssh-keygen chooses 16 or 24 rounds. */
-const MAX_ROUNDS_IN_FILE = 2000;
+export const MAX_ROUNDS_IN_FILE = 2000;
 const GCM_TAG_BYTES = 16;
 
 type Cipher = readonly [name: string, keyBytes: number, ivBytes: number];

@@ -5,8 +5,8 @@ import { Ber } from './ber.ts';
 import { unreadable, unsupported, wiping } from './contents.ts';
 
 /** A key derivation cannot be interrupted, so a file must not be able to ask for hours of it. */
-const MAX_ITERATIONS = 2_000_000;
-const MAX_ITERATIONS_IN_FILE = 20_000_000;
+export const MAX_ITERATIONS = 2_000_000;
+export const MAX_ITERATIONS_IN_FILE = 20_000_000;
 /** scrypt needs 128 bytes for each unit of its cost, and a little more. */
 const SCRYPT_MEMORY = 512 * MAX_ITERATIONS;
 /** A short key would let anybody find a password that fits the MAC. */

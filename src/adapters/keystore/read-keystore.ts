@@ -12,7 +12,7 @@ import { fitsPublicKey } from './private-keys.ts';
 import { SEQUENCE, unreadBinary, unreadText } from './unread-formats.ts';
 
 const MAX_MEBIBYTES = 8;
-const MAX_BYTES = MAX_MEBIBYTES * 2 ** 20;
+export const MAX_BYTES = MAX_MEBIBYTES * 2 ** 20;
 
 export interface KeystoreFile extends Contents {
   readonly path: string;

@@ -3,7 +3,7 @@ import type { JsonWebKey } from 'node:crypto';
 import { damaged, quoted, unsupported, wiping } from './contents.ts';
 
 /** The time of the arithmetic grows quickly with the length. OpenSSL uses no longer keys either. */
-const MAX_BITS = 16_384;
+export const MAX_BITS = 16_384;
 
 /** Keeps the numbers that the key has, so that a wrong one still shows as damage. */
 export function completeRsa(jwk: JsonWebKey, alias: string | undefined): JsonWebKey {

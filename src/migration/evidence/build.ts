@@ -29,7 +29,7 @@ const sha256 = (data: string | Uint8Array): string => createHash('sha256').updat
 
 /**
  * Returns the SHA-256 of the list that `sha256sum` prints for the program files and playbooks of a package.
- * docs/release.md has the same calculation as a shell command.
+ * scripts/release/README.md has the same calculation as a shell command.
  */
 export function codeDigest(root: string): string {
   const names = ['dist', 'playbooks'].flatMap((folder) =>

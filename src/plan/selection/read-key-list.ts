@@ -44,9 +44,9 @@ import { decodeList } from '../../storage/text.ts';
 import { plainTitle, readClass } from './vendor-spellings.ts';
 
 /** Enough for 100,000 keys with many columns. */
-const MAX_BYTES = 64 * 1024 * 1024;
+export const MAX_BYTES = 64 * 1024 * 1024;
 /** Every cell is stored in the plan and the journal. */
-const MAX_CELL_CHARACTERS = 1024;
+export const MAX_CELL_CHARACTERS = 1024;
 const MAX_NAMED_ROWS = 10;
 
 /** Each column with the titles that people give it. */

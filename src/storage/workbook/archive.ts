@@ -16,7 +16,7 @@ export class WorkbookError extends Error {
 }
 
 /** A small file can unpack to gigabytes. docs/8-reference/limits.md states these limits. */
-const LIMITS = {
+export const LIMITS = {
   'unpacked bytes': 256 * 2 ** 20,
   cells: 3_000_000,
   'shared strings': 2_000_000,

@@ -5,6 +5,9 @@ import type { CallClock } from '../clock.ts';
 
 /** Default number of attempts for a call that a busy device refuses. A step can set its own number with `retry`. */
 export const TRANSIENT_ATTEMPTS = 6;
+/** The same on a service with request quotas, which other programs use too. */
+export const QUOTA_ATTEMPTS = 2 * TRANSIENT_ATTEMPTS;
+export const MAX_BACKOFF_MS = 60_000;
 export const BACKOFF = { backoff: 'exponential', delayMs: 100 } as const;
 
 /**
@@ -17,7 +20,7 @@ export function backoffMs(
   random: number,
 ): number {
   const base = retry.backoff === 'fixed' ? retry.delayMs : retry.delayMs * 2 ** (attempt - 1);
-  const capped = Math.min(base, 60_000);
+  const capped = Math.min(base, MAX_BACKOFF_MS);
   return Math.round(capped / 2 + (capped / 2) * random);
 }
 
@@ -42,4 +45,4 @@ export async function withRetry<T>(clock: Pick<CallClock, 'sleep' | 'random'>, r
  * calls for a longer time than a busy HSM.
  */
 export const attemptsOf = ({ retry, spec }: Step): number =>
-  retry.attempts ?? (spec.deviceCalls === undefined ? TRANSIENT_ATTEMPTS : 2 * TRANSIENT_ATTEMPTS);
+  retry.attempts ?? (spec.deviceCalls === undefined ? TRANSIENT_ATTEMPTS : QUOTA_ATTEMPTS);

@@ -14,7 +14,7 @@ import { TokenOracle } from '../../support/modules/token-oracle.ts';
 import { readFences } from '../../support/repository/markdown.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
-const RECIPES = readFileSync(join(REPOSITORY, 'docs/2-move/other-hosts.md'), 'utf8').split(/^## (?=A host on)/m);
+const RECIPES = readFileSync(join(REPOSITORY, 'docs/1-start/devices-file.md'), 'utf8').split(/^## /m);
 
 /** Returns the code blocks of one language in a recipe. */
 function printed(heading: string, language: string): string[] {
@@ -96,7 +96,7 @@ test('secret keys move from an old host, and key pairs stay there', async () => 
 });
 
 test('keys move between two HSMs whose clients are on two hosts', async () => {
-  const recipe = '# HSM clients on other hosts';
+  const recipe = 'HSM clients on other hosts';
   // Only the installed files have other paths here.
   const program = installCli(
     join(dir, 'opt'),

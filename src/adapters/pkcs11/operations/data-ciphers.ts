@@ -11,7 +11,7 @@ export const DATA_MECHANISMS: Readonly<Record<DataCipherName, number>> = {
 };
 
 /** GCM data is in memory as a whole, on this computer too. */
-const MAX_GCM_BYTES = 64 * 1024 * 1024;
+export const MAX_GCM_BYTES = 64 * 1024 * 1024;
 
 /** Returns how many bytes of data fit into one file, for each algorithm that the token has. Null: any number. */
 export function dataCiphers(

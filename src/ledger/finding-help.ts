@@ -1,0 +1,185 @@
+/** Explains each finding of `keyferry check`, for `keyferry help FINDING` and for the manual. */
+import { FINDINGS, type Finding } from './findings.ts';
+
+interface FindingHelp {
+  /** Says what the finding means and, unless the old device may go, what to do. */
+  readonly text: string;
+  /** The part of the manual with the details, as a path in the package. */
+  readonly page: string;
+}
+
+const CHECK = 'docs/4-check/check.md';
+const FILES = 'docs/3-replace/re-encrypt.md';
+const KMS = 'docs/2-move/kms.md';
+const NAMES = 'docs/2-move/choose-keys.md#names-on-the-new-device';
+const OFFLINE = 'docs/6-offline/air-gap-and-backup.md';
+const SUCCESSORS = 'docs/3-replace/successors.md';
+
+export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
+  same: {
+    text: 'The new device has a key with the same material, uses and restrictions. If that key has another label, the check shows it.',
+    page: `${CHECK}#what-keyferry-compares`,
+  },
+  expiring: {
+    text: 'The copy in AWS KMS has an expiry date, and another device or a tried backup also has the key. Import the material again before that date.',
+    page: `${KMS}#renew`,
+  },
+  replaced: {
+    text: 'The old key has a successor, and all its needs are met.',
+    page: `${CHECK}#what-the-gate-requires`,
+  },
+  confirmed: {
+    text: 'An air-gapped HSM has the key. A receipt is valid for 30 days from the day on which you packed the key, or asked for a new receipt.',
+    page: `${OFFLINE}#5-read-the-receipts-in-london`,
+  },
+  accepted: {
+    text: 'A playbook with the setting `verify: weak` has moved the key without a comparison.',
+    page: `${CHECK}#ec-keys-that-give-no-proof`,
+  },
+  'other-key': {
+    text: 'The key with this name on the new device cannot decrypt the old data, so find out who has created it. To give the copy another name, use the columns `new-label` and `new-id` of a list of keys.',
+    page: NAMES,
+  },
+  'shared-name': {
+    text: 'An application may get the copy or the other key, so rename one of them. Keys that have shared their name on the old device are not reported.',
+    page: NAMES,
+  },
+  'taken-name': {
+    text: 'Another key has the label of the copy or successor, or of its public key, or the alias has been moved. Rename the other key, or move the alias back.',
+    page: NAMES,
+  },
+  'lost-name': {
+    text: 'The old device has this material under several names. Run `keyferry migrate`, which gives each name a copy.',
+    page: NAMES,
+  },
+  'lost-use': {
+    text: 'If the new key is disabled, enable it. If it lacks a use that nobody needs, name that use in the input `allow_lost`.',
+    page: `${CHECK}#lost-uses`,
+  },
+  'no-use': {
+    text: 'The old key may have been switched off before it was copied. Switch on the uses of the copy with the tool of its device.',
+    page: `${CHECK}#lost-uses`,
+  },
+  'lost-public-key': {
+    text: 'Run `keyferry migrate`, which adds the missing public key of a copy. If the old key is retired, first roll back the runs that the check names. Import the public key of a successor with the tool of its device. Switch on a missing use with that tool, or name it in the input `allow_lost`.',
+    page: `${CHECK}#what-keyferry-compares`,
+  },
+  'lost-restriction': {
+    text: 'The old key has a restriction, such as an end date, and its copy does not. Set it with the tool of the new device, or name it in the input `allow_lost`.',
+    page: 'docs/2-move/mechanisms.md#restrictions',
+  },
+  'lost-certificate': {
+    text: 'The key has moved without one of its certificates. Run `keyferry migrate`, which stores the certificate, or writes it into a file if you allow that.',
+    page: 'docs/2-move/mechanisms.md#objects-besides-keys',
+  },
+  'not-comparable': {
+    text: 'The new device has a key with the same name, but keyferry has no way to test whether it is the same key. The reason in the check says which key must get a use.',
+    page: `${CHECK}#ec-keys-that-give-no-proof`,
+  },
+  simulated: {
+    text: 'Migrate the real key to a real device. Anybody who can read the folder of the simulator can read the key.',
+    page: 'docs/8-reference/simulated-devices.md',
+  },
+  'lost-successor': {
+    text: 'The successor is missing or unusable, or a different key has taken its name. Restore it, or generate another one and convert the original files again.',
+    page: `${FILES}#if-a-successor-is-lost`,
+  },
+  'rotated-successor': {
+    text: 'In Vault, the version that keyferry has generated is trimmed or below `min_decryption_version`. The check prints a command that adopts a later version.',
+    page: `${FILES}#new-keks`,
+  },
+  unadopted: {
+    text: 'The column `adopt-successor` names another key than the recorded successor. When that key is on the new device, run `keyferry migrate`.',
+    page: `${SUCCESSORS}#let-an-application-generate-the-successor`,
+  },
+  uncertified: {
+    text: 'The old key has a certificate. Put a certificate for the successor into the folder `certificates`, and run `keyferry migrate`.',
+    page: `${SUCCESSORS}#key-pairs-and-csrs`,
+  },
+  'open-data': {
+    text: 'Convert your listed files, run `keyferry migrate --cut-over`, and make the statement `elsewhere`. If keyferry cannot switch off the keys of the old device, you need `--cut-over` even without listed files.',
+    page: `${CHECK}#the-statement-about-other-data`,
+  },
+  'open-trust': {
+    text: 'When nobody needs the signatures of the old key any more, name it under `trust` in `migration.yaml`.',
+    page: `${SUCCESSORS}#who-trusts-the-old-signing-key`,
+  },
+  'unread-data': {
+    text: 'The copy or its device cannot decrypt with the algorithm of a listed file. Copy the key to a device that can, or convert the file. For a data key, fill in the column `new-algorithm`.',
+    page: `${FILES}#the-states-of-a-listed-file`,
+  },
+  'untried-data': {
+    text: 'The row of the file may name the wrong key, and only its conversion shows that. Convert the file, or take it off the list.',
+    page: `${FILES}#the-states-of-a-listed-file`,
+  },
+  'other-format': {
+    text: 'The only copy of an AES key is in Vault or AWS KMS, or the copy of an RSA key lacks a padding. Convert the old data, and make the statement `elsewhere`. A copy on another HSM is enough too, and so is a backup that another HSM has tried. AES keys that move between two Vaults never get this finding.',
+    page: `${CHECK}#the-statement-about-other-data`,
+  },
+  'guessed-hash': {
+    text: 'The key in AWS KMS has got its hash from the length of the secret. Name the hash that the applications use, in the column `hmac-hash` or the input `hmac_hash`.',
+    page: `${KMS}#name-the-hash-of-an-hmac-key`,
+  },
+  'other-hash': {
+    text: 'The old key, the list of keys or the input `hmac_hash` names another hash than the key in AWS KMS has. Correct the name, or give up that KMS key and migrate again.',
+    page: `${KMS}#name-the-hash-of-an-hmac-key`,
+  },
+  'not-prepared-key': {
+    text: 'The column `kms-key` names another key than the one that has the material. Run `keyferry migrate`, or correct the cell.',
+    page: `${KMS}#import-into-a-prepared-kms-key`,
+  },
+  'other-usage': {
+    text: 'The column `kms-usage` names another usage than the key in AWS KMS has. Correct the cell, or give up that KMS key and migrate again.',
+    page: `${KMS}#choose-the-usage-of-each-key`,
+  },
+  unconfirmed: {
+    text: 'The receipt from the air-gapped HSM is missing, is older than 30 days, does not answer your newest question, or does not describe its copy. Get a new one with the playbooks `handover-6-ask` and `handover-7-answer`.',
+    page: `${OFFLINE}#6-retire-the-old-keys`,
+  },
+  denied: {
+    text: 'The newest answer of the air-gapped site is "no", and the check shows its reason. If the copy is lost, hand the key over again.',
+    page: `${OFFLINE}#6-retire-the-old-keys`,
+  },
+  'service-need': {
+    text: 'Only the old device could supply the material for another import into AWS KMS. Name an escrow device, or make a backup and try it on another HSM.',
+    page: `${KMS}#escrow`,
+  },
+  'no-escrow': {
+    text: 'Run `keyferry migrate`. You also get this finding if keyferry cannot connect to the escrow device.',
+    page: `${KMS}#escrow`,
+  },
+  'opens-backup': {
+    text: 'Nobody can restore a backup without this key pair. Keep it for as long as you need that backup.',
+    page: `${OFFLINE}#back-up-a-pkcs11-hsm`,
+  },
+  'in-use': {
+    text: 'The audit log shows a use since step 2 of the retirement, or another key has its name now. Stop the application, write a new statement `unused`, and take step 2 again.',
+    page: 'docs/5-retire/retire.md#the-audit-log-of-a-yubihsm',
+  },
+  'unknown-needs': {
+    text: 'Restore or correct `migration.yaml`. If a newer keyferry has written a record into the ledger, use that keyferry.',
+    page: `${CHECK}#what-the-gate-requires`,
+  },
+  objected: {
+    text: 'Settle the reason, and check again on the computer that objects.',
+    page: 'docs/7-automate/several-machines.md#what-one-computer-finds-holds-on-all',
+  },
+  'only-here': {
+    text: 'The object has neither a copy nor a successor. Run `keyferry migrate`, or leave it behind.',
+    page: `${CHECK}#leave-objects-behind`,
+  },
+  hidden: {
+    text: 'Your login cannot see a part of the old device, which may contain keys that you need. Check with a login that sees everything.',
+    page: `${CHECK}#what-a-check-sees`,
+  },
+  unreadable: {
+    text: 'The device returns an error for the object, or does not show its content. Check again, and then look at the object with the tool of its device.',
+    page: `${CHECK}#what-a-check-sees`,
+  },
+};
+
+export const FINDING_NAMES = Object.keys(FINDINGS) as readonly Finding[];
+
+/** Returns the words that `check` prints for devices with the names `source` and `target`. */
+export const screenWords = (finding: Finding): string =>
+  FINDINGS[finding].words.replace('NEW', 'target').replace('OLD', 'source');
