@@ -53,7 +53,7 @@ const FOREIGN_WORDS: readonly (readonly [RegExp, string])[] = [
   [/^(ls|list)$/, 'To list keys: keyferry keys DEVICE. There are also devices, runs and playbooks'],
   [/^(diff|preview)$/, 'To see what a run would do: keyferry plan PLAYBOOK'],
   [/^(undo|revert)$/, 'To delete what a run created: keyferry rollback'],
-  [/^(doc|docs|explain|describe)$/, 'To explain a command, playbook, action or error: keyferry help NAME'],
+  [/^(doc|docs|explain|describe)$/, 'To explain a command, playbook, action, finding or error: keyferry help NAME'],
 ];
 
 function intendedCommand(word: string): string | undefined {
@@ -184,7 +184,7 @@ export function createProgram(shell: Shell): Command {
     })
     .helpOption('-h, --help', 'show this help')
     .addHelpCommand(
-      new Command('help').argument('[COMMAND]').summary('explain a command, playbook, action or error code'),
+      new Command('help').argument('[COMMAND]').summary('explain a command, playbook, action, finding or error code'),
     )
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);

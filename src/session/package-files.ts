@@ -36,6 +36,9 @@ function unloadable(error: Error): KeyferryError {
   return new KeyferryError('package-unloadable', message, { cause: error });
 }
 
+/** Returns the absolute path of a file in the package. */
+export const packagedFile = (path: string): string => fileURLToPath(new URL('../../', import.meta.url)) + path;
+
 /** The URL of a file in the package's playbooks folder. */
 export const packagedPlaybook = (name: string): URL => new URL(`../../playbooks/${name}`, import.meta.url);
 

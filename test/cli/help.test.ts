@@ -1,12 +1,14 @@
 /** Tests `playbooks`, `help` for playbooks and actions, and the hints for unknown commands. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { ERROR_CODES } from '../../src/errors/codes.ts';
+import { FINDINGS } from '../../src/ledger/findings.ts';
 import { packagedPlaybooks } from '../../src/session/package-files.ts';
 import type { ListedPlaybook } from '../../src/session/project/playbook-jobs.ts';
 import { keyferry } from '../support/cli/cli-in-process.ts';
 
 const widest = (text: string): number =>
-  Math.max(...text.split('\n').map((line) => (line.startsWith('File: ') ? 0 : line.length)));
+  Math.max(...text.split('\n').map((line) => (/^(File|Manual): /.test(line) ? 0 : line.length)));
 
 test('every shipped playbook has a job and a title, and the two usual moves come first', async () => {
   const listed = (await keyferry(['playbooks', '--json'])).json.playbooks as ListedPlaybook[];
@@ -45,6 +47,8 @@ test.each([
   ['unwrap-key', [/an action of pkcs11, luna-classic, cloudhsm/, /an action of yubihsm/, /Required\./, /Outputs/]],
   ['target.unwrap-key', [/^unwrap-key, an action/]],
   ['file.write', [/^file\.write, an action of every playbook/, /path +Required/]],
+  ['lost-use', [/^lost-use, a finding/, /the copy on target cannot do all/, /You still need/, /check\.md#lost-uses$/m]],
+  ['same', [/^same, a finding/, /You no longer need the old device/]],
 ])('help explains %s within 80 columns', async (name, patterns) => {
   const { code, stdout } = await keyferry(['help', name], 80);
   expect(code).toBe(0);
@@ -77,4 +81,9 @@ test('playbooks NAME gives a pipe only the YAML, and --json has it too', async (
 test.each(['status', 'overview', 'verify', 'check', 'report'])('the help has the question of %s', async (command) => {
   const [, question] = RegExp(`^(.+\\?) +keyferry ${command}$`, 'm').exec((await keyferry(['--help'])).stdout) ?? [];
   expect((await keyferry(['help', command])).stdout).toContain(question);
+});
+
+test.each(Object.keys(FINDINGS))('help explains the finding %s, which no error code hides', async (name) => {
+  expect(ERROR_CODES).not.toHaveProperty(name);
+  expect((await keyferry(['help', name], 80)).stdout).toContain(`${name}, a finding of keyferry check`);
 });

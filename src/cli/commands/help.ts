@@ -1,14 +1,16 @@
-/** `keyferry help NAME` for the playbooks and actions that come with keyferry. Commander explains the commands. */
+/** `keyferry help NAME` for the shipped playbooks, the actions and the findings. Commander explains the commands. */
 import { fileURLToPath } from 'node:url';
 import type { ActionSpec } from '../../device/action-spec.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts';
 import { capitalised } from '../../encoding/wording.ts';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { FINDING_HELP, FINDING_NAMES, screenWords } from '../../ledger/finding-help.ts';
+import { FINDINGS, type Finding } from '../../ledger/findings.ts';
 import { groupBy } from '../../lists-by-key.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { describeShape, nameType } from '../../schema/describe-shape.ts';
 import { nearest } from '../../schema/nearest.ts';
-import { packagedPlaybook, packagedPlaybooks } from '../../session/package-files.ts';
+import { packagedFile, packagedPlaybook, packagedPlaybooks } from '../../session/package-files.ts';
 import { loadFileJob } from '../../session/project/file-job.ts';
 import { readPlaybook } from '../../session/project/named-playbook.ts';
 import { loadAdapters } from '../../session/project/registry.ts';
@@ -41,12 +43,19 @@ export async function help({ io }: Shell, name: string, commands: readonly strin
   );
   if (playbooks.includes(stem))
     parts.unshift(playbookLines(screen, await readPlaybook(fileURLToPath(packagedPlaybook(`${stem}.yaml`)))));
+  parts.push(...FINDING_NAMES.filter((finding) => finding === name).map((finding) => findingLines(screen, finding)));
   if (parts.length > 0) return await resultLines(screen, parts.flatMap((lines) => ['', ...lines]).slice(1));
-  const similar = nearest(name, [...commands, ...playbooks, ...actions.map((action) => action.name)]);
-  throw new KeyferryError('usage', `Unknown command '${name}', and no playbook, action or error has this name`, {
-    hint:
-      similar === undefined ? 'List the names with keyferry --help and keyferry playbooks' : `Did you mean ${similar}?`,
-  });
+  const similar = nearest(name, [...commands, ...playbooks, ...actions.map((action) => action.name), ...FINDING_NAMES]);
+  throw new KeyferryError(
+    'usage',
+    `Unknown command '${name}', and no playbook, action, finding or error has this name`,
+    {
+      hint:
+        similar === undefined
+          ? 'List the names with keyferry --help and keyferry playbooks'
+          : `Did you mean ${similar}?`,
+    },
+  );
 }
 
 async function allActions(): Promise<readonly OfferedAction[]> {
@@ -89,6 +98,21 @@ function actionLines(screen: Screen, offers: readonly OfferedAction[]): readonly
       'Outputs',
       Object.entries(outputs).map(([name, { type, description }]) => [name, sentences(description, nameType(type))]),
     ),
+  ];
+}
+
+function findingLines(screen: Screen, finding: Finding): readonly string[] {
+  const { text, page } = FINDING_HELP[finding];
+  const verdict = FINDINGS[finding].mayGo
+    ? 'You no longer need the old device for this object.'
+    : 'You still need the old device for this object, unless you leave the object behind.';
+  return [
+    `${screen.styles.bold(finding)}, a finding of keyferry check`,
+    laidOut(`On the screen: ${screenWords(finding)}`, screen.width),
+    laidOut(verdict, screen.width),
+    laidOut(text.replaceAll(/`([^`]*)`/g, '"$1"'), screen.width),
+    '',
+    `Manual: ${packagedFile(page)}`,
   ];
 }
 
