@@ -6,7 +6,7 @@ import { headOf } from './plan-head.ts';
 import type { PlannedItems } from './plan-items.ts';
 import { planItems } from './plan-items.ts';
 import type { MakePlanOptions } from './plan-options.ts';
-import { remarksOn } from './plan-remarks.ts';
+import { blocksOf, remarksOn } from './plan-remarks.ts';
 import { beginPlanning, type Planning } from './planning.ts';
 import { outlineRun } from './run-outline.ts';
 
@@ -19,6 +19,20 @@ export async function makePlan(options: MakePlanOptions): Promise<Plan> {
   const head = headOf(planning, planned, run, remarks);
   const document = digestDocument(head, options.playbook.document);
   return { head: { ...head, document, digest: documentDigest(document) }, items: planned.items };
+}
+
+/** The part of a plan that says which keys a playbook can move. */
+export interface SurveyPlan extends Pick<Plan, 'items'> {
+  readonly head: Pick<Plan['head'], 'playbook' | 'exposesPlaintext' | 'blocks'>;
+}
+
+/** Nobody runs or reads the plan of a survey, so it has no effects, differences, warnings or digest. */
+export async function makeSurveyPlan(options: Omit<MakePlanOptions, 'isSurvey' | 'keepsKeysOn'>): Promise<SurveyPlan> {
+  const planning = await beginPlanning({ ...options, isSurvey: true });
+  const planned = await previewItems(planning);
+  const blocks = blocksOf(planning, planned, await outlineRun(planning, planned));
+  const { items, exposesPlaintext } = planned;
+  return { head: { playbook: options.playbook.name, exposesPlaintext, blocks }, items };
 }
 
 /**

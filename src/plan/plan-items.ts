@@ -99,7 +99,8 @@ export async function planItems(
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences, itemName(item));
-      Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
+      if (context.isSurvey !== true)
+        Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
       for (const { step } of draft.calls) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
       const way = draft.calls.map(({ step }) => step.id);
       ways.set(way.join(), way);

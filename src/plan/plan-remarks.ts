@@ -66,7 +66,7 @@ async function workingKeysOf({ options, ledger }: Planning, items: readonly Plan
   return await workingKeysIn(stated, { playbook: options.playbook, devices: options.devices, ledger });
 }
 
-function blocksOf({ options, context }: Planning, planned: PlannedItems, run: RunOutline): readonly string[] {
+export function blocksOf({ options, context }: Planning, planned: PlannedItems, run: RunOutline): readonly string[] {
   const { playbook, pin, keepsKeysOn } = options;
   const isNewlyExposing = planned.exposesPlaintext && pin?.mayExpose === false;
   return [

@@ -56,7 +56,7 @@ export async function beginPlanning(options: MakePlanOptions): Promise<Planning>
     fileStates: options.fileStates ?? (playbook.files ?? ledger.files.adapter)?.newOwner('once'),
     warnings: gateWarnings,
     grounds: counter,
-    namesDifferences: true,
+    ...(options.isSurvey !== true && { namesDifferences: true }),
     now: (options.now?.() ?? new Date()).getTime(),
     planScope: { inputs, steps: {} },
   });

@@ -3,8 +3,8 @@
  * times more memory, so nobody has to keep them.
  */
 import type { KeyRecord } from '../../keys/key-record.ts';
+import type { SurveyPlan } from '../../plan/make-plan.ts';
 import { hasCause } from '../../plan-model/causes.ts';
-import type { Plan } from '../../plan-model/model.ts';
 import type { Choice } from './routes.ts';
 
 export class PlannedRoutes {
@@ -22,7 +22,7 @@ export class PlannedRoutes {
   }
 
   /** The route of a key comes from the first plan that moves it or finds it on the target. */
-  add({ head, items }: Plan): void {
+  add({ head, items }: SurveyPlan): void {
     const { playbook, exposesPlaintext } = head;
     const [obstacle] = head.blocks;
     const to = this.#target;
@@ -48,7 +48,7 @@ export class PlannedRoutes {
   }
 
   /** Adds a plan that lets the copies lose restrictions. */
-  addLossy({ head, items }: Plan): void {
+  addLossy({ head, items }: SurveyPlan): void {
     if (head.blocks.length > 0) return;
     for (const { action, source } of items) {
       if (action !== 'move' || source.kind !== 'key') continue;

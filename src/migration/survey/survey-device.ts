@@ -24,7 +24,7 @@ import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
 import { hasFixedUses, NO_WARNING } from '../../keys/working-key.ts';
 import type { Ledger } from '../../ledger/ledger.ts';
 import { recordWorking, workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
-import { makePlan } from '../../plan/make-plan.ts';
+import { makeSurveyPlan } from '../../plan/make-plan.ts';
 import type { MakePlanOptions } from '../../plan/plan-options.ts';
 import { type ReplacedSigner, signerSentences, signersAmong } from '../../plan/retirement/replaced-signers.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
@@ -204,7 +204,7 @@ async function routesTo(
       const request = { ...given, ...Object.fromEntries(losses) };
       const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
       let keys: readonly KeyRecord[] = [];
-      const plan = await makePlan({
+      const plan = await makeSurveyPlan({
         playbook: await playbookFor(
           playbook,
           new Map([...devices].map(([role, { settings }]) => [role, settings])),
@@ -214,7 +214,6 @@ async function routesTo(
         devices,
         ...planning,
         expectsMoves: !isLossy && !hasArrivals(planning.ledger),
-        isSurvey: true,
         approvers: {},
         fingerprint: true,
         version: packageVersion(),
