@@ -11,15 +11,16 @@ export function requiresChannelBinding(url: URL, fromEnvironment: string | undef
   throw new KeyferryError('usage', 'channel_binding of the journal must be disable, prefer or require.');
 }
 
-export interface BindingWatch {
+/** Both methods throw `journal-unreachable`. */
+export interface LoginWatch {
   /** Call it before the password is used. */
   requireOffered(): void;
   /** Call it after the login, because a server can accept a client without any proof. */
   requireCompleted(): void;
 }
 
-/** `client` must not be connected yet. Both methods throw `journal-unreachable`. */
-export function watchChannelBinding(client: Client): BindingWatch {
+/** `client` must not be connected yet. */
+export function watchChannelBinding(client: Client): LoginWatch {
   let [isOffered, isCompleted] = [false, false];
   client.connection.on('authenticationSASL', ({ mechanisms }: { readonly mechanisms: readonly string[] }) => {
     isOffered = mechanisms.includes('SCRAM-SHA-256-PLUS');

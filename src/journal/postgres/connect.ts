@@ -4,11 +4,15 @@
  */
 import { existsSync } from 'node:fs';
 import type { Client } from 'pg';
+import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { requiresChannelBinding, watchChannelBinding } from './channel-binding.ts';
+import { allowedMethods, watchLoginMethod } from './login-methods.ts';
 import { type DatabaseAccount, passwordFor, takePassword } from './password.ts';
+import { addRevocationLists } from './revocation-lists.ts';
 
 export async function connect(url: URL, answerMs: number): Promise<Client> {
   takePassword();
+  refuseGssEncryption(url);
   const isOpen = sslModeOf(url) === undefined;
   if (!isOpen || isSocket(url)) return await open(url, answerMs);
   let hasSentPassword = false;
@@ -21,6 +25,18 @@ export async function connect(url: URL, answerMs: number): Promise<Client> {
     if (hasSentPassword || !wantsClearText(error)) throw error;
     return await open(url, answerMs, false);
   }
+}
+
+/** The client library has no GSSAPI, and would connect without it. */
+function refuseGssEncryption(url: URL): void {
+  if ((url.searchParams.get('gssencmode') ?? process.env.PGGSSENCMODE) !== 'require') return;
+  throw new KeyferryError(
+    'usage',
+    'keyferry cannot encrypt with GSSAPI, which gssencmode=require demands for the journal.',
+    {
+      hint: 'To encrypt with TLS instead, write gssencmode=disable and sslmode=verify-full into the address.',
+    },
+  );
 }
 
 const isSocket = (url: URL): boolean => (url.searchParams.get('host') ?? '').startsWith('/');
@@ -70,6 +86,7 @@ async function open(
   onPassword?: () => void,
 ): Promise<Client> {
   const enableChannelBinding = requiresChannelBinding(url, process.env.PGCHANNELBINDING);
+  const methods = allowedMethods(url, process.env.PGREQUIREAUTH);
   const { default: pg } = await import('pg');
   const client = new pg.Client({
     connectionString: url.href,
@@ -80,9 +97,13 @@ async function open(
     query_timeout: answerMs,
     ...(ssl === undefined ? {} : { ssl }),
   });
-  const binding = enableChannelBinding ? watchChannelBinding(client) : undefined;
+  addRevocationLists(client, url);
+  const watches = [
+    ...(enableChannelBinding ? [watchChannelBinding(client)] : []),
+    ...(methods === null ? [] : [watchLoginMethod(client, methods)]),
+  ];
   const password = (account: DatabaseAccount): string => {
-    binding?.requireOffered();
+    for (const watch of watches) watch.requireOffered();
     onPassword?.();
     return passwordFor(account);
   };
@@ -92,7 +113,7 @@ async function open(
   client.on('error', () => undefined);
   try {
     await client.connect();
-    binding?.requireCompleted();
+    for (const watch of watches) watch.requireCompleted();
     return client;
   } catch (error) {
     await client.end().catch(() => undefined);

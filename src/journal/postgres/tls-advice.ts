@@ -13,6 +13,9 @@ export function certificateAdvice(code: string, url: URL): string | undefined {
     return `Write a host name from the server's certificate into the address, or add ${url.hostname} to that certificate.`;
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
     return 'Check the clock of this computer, and renew the certificate of the server.';
+  if (code === 'CERT_REVOKED') return 'Give the server a new certificate, because its authority has revoked this one.';
+  if (code.includes('CRL'))
+    return 'Put the current revocation list of each authority of the server into the file of sslcrl.';
   if (!/CERT|SIGNATURE/.test(code)) return undefined;
   const file = url.searchParams.get('sslrootcert');
   return file === null

@@ -191,6 +191,32 @@ test('the variables for TLS and channel binding have the same effect as in psql'
   await expectBoth('guarded', 'sslmode=verify-full', { PGSSLROOTCERT }, true);
   await expectBoth('guarded', '', { PGSSLMODE: 'verify-full', PGSSLROOTCERT }, true);
   await expectBoth('guarded', 'sslmode=disable', { PGSSLROOTCERT }, true);
+
+  const [valid, revoked] = [own.revocationList(false), own.revocationList(true)];
+  await expectBoth('guarded', `sslmode=verify-full&sslcrl=${valid}`, { PGSSLROOTCERT }, true);
+  await expectBoth('guarded', 'sslmode=verify-full&sslcrl=missing.crl', { PGSSLROOTCERT }, true);
+  expect(await expectBoth('guarded', 'sslmode=verify-full', { PGSSLROOTCERT, PGSSLCRL: revoked }, false)).toContain(
+    'revoked',
+  );
+  expect(await expectBoth('guarded', 'gssencmode=require', {}, false)).toContain('GSSAPI');
+});
+
+test.each([
+  ['guarded', 'scram-sha-256', undefined],
+  ['guarded', '!password,!md5', undefined],
+  ['keyferry', 'none', undefined],
+  ['guarded', 'md5,none', 'journal-unreachable'],
+  ['guarded', '!scram-sha-256', 'journal-unreachable'],
+  ['keyferry', 'scram-sha-256', 'journal-unreachable'],
+  ['keyferry', '!none', 'journal-unreachable'],
+  ['keyferry', 'none,!md5', 'usage'],
+])('the user %s with require_auth=%s gets the error %s', async (user, methods, code) => {
+  const url = `postgres://${user}@127.0.0.1:${server.port}/${(await server.createDatabase()).name}`;
+  const env = { PGPASSWORD: GUARDED.password };
+  const result = await startCli(['runs', '--json', '--journal', `${url}?require_auth=${methods}`], { cwd: dir, env })
+    .result;
+  const expected = code && expect.objectContaining({ code, message: expect.stringContaining('require_auth') });
+  expect(result.code === 0 ? undefined : errorOf(result)).toEqual(expected);
 });
 
 test.each([

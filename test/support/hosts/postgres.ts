@@ -160,6 +160,18 @@ export class PostgresServer {
     return certificate;
   }
 
+  /** Call it after `useTls`. Returns the path of a new revocation list, which the certificate of the server has signed. */
+  revocationList(isRevoked: boolean): string {
+    const stem = join(this.#data, isRevoked ? 'revoked' : 'valid');
+    const options = { ...this.#surroundings(), cwd: this.#data, stdio: 'ignore' } as const;
+    writeFileSync(`${stem}.txt`, '');
+    writeFileSync(`${stem}.cnf`, `[ca]\ndefault_ca = own\n[own]\ndatabase = ${stem}.txt\ndefault_md = sha256\n`);
+    const authority = ['ca', '-config', `${stem}.cnf`, '-cert', 'server.crt', '-keyfile', 'server.key'];
+    if (isRevoked) execFileSync('openssl', [...authority, '-revoke', 'server.crt'], options);
+    execFileSync('openssl', [...authority, '-gencrl', '-crldays', '1', '-out', `${stem}.crl`], options);
+    return `${stem}.crl`;
+  }
+
   /** True if psql can connect with this address and these variables. */
   acceptsPsql(url: string, env: Readonly<Record<string, string>>): Promise<boolean> {
     const options = { env: { HOME: this.#dir, PATH: process.env.PATH, ...env } };
