@@ -148,7 +148,8 @@ export interface Finding {
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
    * exist. refused-type: the target takes no key of this type. lacks-subject: nothing says whom a CSR is for.
    * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
-   * lost-restrictions: the key could move if the operator accepted a loss with allow-lost.
+   * lost-restrictions: the key could move if the operator accepted a loss with allow-lost. unusable-key: the device
+   * refuses every use of the key.
    * For `note`. no-pair-proof: the new private key would neither show nor prove its public key.
    */
   readonly cause?:
@@ -161,6 +162,7 @@ export interface Finding {
     | 'lacks-usage'
     | 'lacks-hash'
     | 'lost-restrictions'
+    | 'unusable-key'
     | 'no-pair-proof';
   /** For the cause lacks-usage: the usages to choose from. For lost-restrictions: the names for allow-lost. */
   readonly values?: readonly string[];

@@ -199,6 +199,8 @@ async function comparisonPreview(draft: Draft, target: unknown, context: Preview
 function findingsIfNotComparable(draft: Draft, context: PreviewContext): readonly Finding[] {
   if (context.salt === null || draft.record === null) return [];
   if (isComparable(draft.record, context)) return undeclaredComparison(draft.record, context);
+  // That block explains the missing fingerprint, and a weaker comparison would not lift it.
+  if (draft.blocks.some(({ cause }) => cause === 'unusable-key')) return [];
   if (draft.record.restrictions?.['usage-limit'] !== undefined)
     return [{ level: 'block', reason: `it cannot be compared without a use; ${UNSPENT_USES}` }];
   // Most devices find the public key of a private key only by the id that both keys of the pair share.

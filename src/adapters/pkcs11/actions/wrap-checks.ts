@@ -20,6 +20,7 @@ export interface Refusal {
   readonly isOfMechanism?: true;
   /** Names such a mechanism. */
   readonly advice?: string | undefined;
+  readonly cause?: 'unusable-key';
 }
 
 /** Says why the token does not offer the mechanism, and which ones it offers. */
@@ -54,7 +55,7 @@ export async function wrapRefusal(
 
 async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts | null): Promise<Refusal | null> {
   const unauthorised = token.unauthorisedKeys?.refusalOf(payload.handle) ?? null;
-  if (unauthorised !== null) return { code: 'key-not-permitted', reason: unauthorised };
+  if (unauthorised !== null) return { code: 'key-not-permitted', reason: unauthorised, cause: 'unusable-key' };
   const reason = await whyStaying(token, payload, wrapping?.attributes.trusted === true);
   if (reason === null) return null;
   const { extractable, wrapWithTrusted } = payload.attributes;

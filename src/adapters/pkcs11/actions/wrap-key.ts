@@ -71,6 +71,7 @@ export async function previewWrap(
     const refusal =
       (await refusalOf(token, wrap, payload, wrapping, key.isTried)) ??
       (key.isTried === true ? null : await privateKeyRefusal(token, wrap, payload));
+    if (refusal?.cause !== undefined) return [{ ...block(refusal.reason), cause: refusal.cause }];
     if (refusal !== null)
       return [refusal.isOfMechanism ? blockMechanism(refusal.reason, refusal.advice) : block(refusal.reason)];
     if (wrap.kind === 'rsa-oaep' && wrappingBits !== undefined && payload.class === 'secret') {

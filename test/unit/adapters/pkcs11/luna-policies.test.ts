@@ -38,7 +38,7 @@ test.each([
   expect(refusals).toBe(1);
   expect(await device.fingerprint({ ...request, key: other })).not.toBeNull();
   expect(await device.preview('wrap-key', [{ key, mechanism: 'rsa-oaep-sha1' }], null)).toMatchObject([
-    [{ level: 'block', reason: expect.stringContaining('CKR_KEY_NOT_AUTHORIZED') }],
+    [{ level: 'block', reason: expect.stringContaining('CKR_KEY_NOT_AUTHORIZED'), cause: 'unusable-key' }],
   ]);
   expect(await device.notes()).toEqual([expect.stringContaining('per-key authorisation')]);
 });
