@@ -35,7 +35,7 @@ export interface KeySigns {
 export function recogniseKey(recorded: KeySigns, present: KeySigns, proof: boolean | null = null): Recognition {
   const [then, now] = [recorded.locator, present.locator];
   if (then.class !== now.class || then.type !== now.type) return 'other';
-  const isProven = proof ?? compareMaterials(recorded, present) ?? compare(recorded.permanentId, present.permanentId);
+  const isProven = provenBy(recorded, present, proof);
   if (isProven !== null) return isProven ? 'same' : 'other';
   const [oldKcv, kcv] = [recorded.kcv ?? null, present.kcv ?? null];
   if (isOtherKcv(oldKcv, kcv) || compare(recorded.createdAt, present.createdAt) === false) return 'other';
@@ -45,6 +45,19 @@ export function recogniseKey(recorded: KeySigns, present: KeySigns, proof: boole
   const hasHint = (kcv !== null && kcv === oldKcv) || compare(recorded.tag, present.tag) === true;
   return hasPartOfName || hasHint ? 'perhaps' : 'other';
 }
+
+/**
+ * Like `recogniseKey`, for a clearance that an unchanged name must not give alone. Returns true only if the material
+ * or an equal check value confirms the key, false for another key, and null otherwise.
+ */
+export function confirmKey(recorded: KeySigns, present: KeySigns, proof: boolean | null = null): boolean | null {
+  const answer = recogniseKey(recorded, present, proof);
+  if (answer !== 'same') return answer === 'other' ? false : null;
+  return provenBy(recorded, present, proof) ?? (recorded.kcv && recorded.kcv === present.kcv ? true : null);
+}
+
+const provenBy = (recorded: KeySigns, present: KeySigns, proof: boolean | null): boolean | null =>
+  proof ?? compareMaterials(recorded, present) ?? compare(recorded.permanentId, present.permanentId);
 
 const compare = (one: string | undefined, other: string | undefined): boolean | null =>
   one === undefined || other === undefined ? null : one === other;

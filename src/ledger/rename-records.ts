@@ -15,12 +15,17 @@ export async function recordRenames(home: string, renames: readonly Rename[]): P
   await writeLines(path, 'The new names of keys', { format: FORMAT, total: renames.length }, renames);
 }
 
+async function renamePaths(home: string): Promise<readonly string[]> {
+  return [...(await recordPaths(home, ['renames'])), ...(await recordPaths(sharedFolder(home), ['renames']))];
+}
+
+export const hasRenames = async (home: string): Promise<boolean> => (await renamePaths(home)).length > 0;
+
 /** Returns the renames of all computers, oldest first. `onError` gets the error of each file that cannot be read. */
 export async function readRenames(home: string, onError: (error: unknown) => undefined): Promise<readonly Rename[]> {
   const renames = new Map<string, Rename>();
-  for (const folder of [home, sharedFolder(home)])
-    for (const path of await recordPaths(folder, ['renames']))
-      for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
+  for (const path of await renamePaths(home))
+    for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
   return [...renames.values()].sort((a, b) => a.at - b.at);
 }
 

@@ -6,6 +6,7 @@
 import type { BoundDevice } from '../device/adapter.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, type FingerprintMethod, sameFingerprint } from '../keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
+import { confirmKey } from '../keys/recognise-key.ts';
 import { type Material, materialOf, oldKeyHas, refOn, saltBytes } from './material.ts';
 
 type Dated = Readonly<{ by: { readonly salt: string }; at: number }>;
@@ -69,14 +70,13 @@ export class KnownKey<Entry extends History = History> {
   /** True if this is still the key that a run has copied, replaced or packed. Null: there is no evidence. */
   async wasSourceOf({ by, source }: Pick<Arrival, 'by' | 'source'>): Promise<boolean | null> {
     const then = source === null ? null : materialIn({ by, fingerprint: source });
-    const isSame = then && (await this.#has(then));
-    if (isSame !== null) return isSame;
-    if (!(await this.#isAsRecorded())) return false;
+    const proof = then && (await this.#has(then));
+    if (proof === null && !(await this.#isAsRecorded())) return false;
     // All runs that use one folder use the salt of that folder, so their fingerprints can be compared directly.
     const { mark, kcv = null } = this.entry ?? {};
-    if (then !== null && mark?.by.salt === then.salt && mark.fingerprint.method === then.fingerprint.method)
-      return sameFingerprint(mark.fingerprint, then.fingerprint);
-    return kcv !== null && kcv === this.record.kcv ? true : null;
+    const { locator } = this.record;
+    const present = { locator, kcv: this.record.kcv, materials: mark && [materialIn(mark)] };
+    return confirmKey({ locator, kcv, materials: then === null ? [] : [then] }, present, proof);
   }
 
   get ref(): KeyRef {

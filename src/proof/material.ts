@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto';
 import type { BoundDevice, ChallengeKind, FingerprintRequest } from '../device/adapter.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, type Fingerprint, fingerprintOf, sameFingerprint } from '../keys/fingerprint.ts';
-import { isOtherKcv, type KeyRecord, type KeyRef, type Locator } from '../keys/key-record.ts';
+import type { KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
+import { recogniseKey } from '../keys/recognise-key.ts';
 
 export interface Material {
   readonly fingerprint: Fingerprint;
@@ -121,7 +122,7 @@ export async function hasOtherMaterial(from: BoundDevice, planned: KeyRecord, sa
   if (isSame === true) return false;
   const key = refOn(from, { ...locator, fingerprint: null, uniqueId: undefined });
   const now = await readIfThere(from, key, true).catch(onCode('key-ambiguous', { kcv: null }));
-  return now !== null && (isSame === false || isOtherKcv(kcv, now.kcv));
+  return now !== null && recogniseKey({ locator, kcv }, { locator, kcv: now.kcv }, isSame) === 'other';
 }
 
 const CHALLENGE_BYTES = 32;

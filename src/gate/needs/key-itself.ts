@@ -1,6 +1,7 @@
 /** An old key needs a compared copy or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { type AttributeName, isOtherKcv, type KeyRecord, shownName } from '../../keys/key-record.ts';
+import { type AttributeName, type KeyRecord, shownName } from '../../keys/key-record.ts';
+import { recogniseKey } from '../../keys/recognise-key.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
 import { ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
 import { type Answer, type Met, met, open } from '../answers.ts';
@@ -62,13 +63,12 @@ async function hasOtherMaterial(
   source: KeyRecord,
 ): Promise<boolean> {
   const { planned } = question;
-  if (isOtherKcv(planned.kcv, source.kcv)) return true;
-  const material = materialOf(planned.locator, context.options.salt);
-  if (material === undefined) return false;
-  const isSame = await oldKeyHas(holder, planned.locator, material);
-  if (isSame !== null) return !isSame;
+  const { locator } = planned;
+  const material = materialOf(locator, context.options.salt);
+  const proof = await oldKeyHas(holder, locator, material);
+  if (recogniseKey(planned, { locator, kcv: source.kcv }, proof) === 'other') return true;
   // The planned key could compute this fingerprint. Only a use that is switched off explains why it no longer can.
-  return usesLostSince(planned, source).length === 0;
+  return material !== undefined && proof === null && usesLostSince(planned, source).length === 0;
 }
 
 /** A wrapped key in a folder counts as a source only while the key pair that opens the folder exists. */

@@ -47,7 +47,8 @@ function generatingItems(journal: Pick<Journal, 'entries'>, plan: PlanHead): Rea
 export async function hasRetiredKeys(home: string): Promise<boolean> {
   for (const run of await runsIn(home)) {
     const isRetiring = readRun(home, run, async (journal) => workOf(journal.head().plan as PlanHead).kind === 'retire');
-    if (await isRetiring.catch(() => false)) return true;
+    // A run that cannot be read may have retired keys.
+    if (await isRetiring.catch(() => true)) return true;
   }
   return false;
 }

@@ -9,7 +9,7 @@ import { type ClaimMark, claimDevices, type DeviceClaims } from '../../journal/d
 import { lossesIn } from '../../keys/allowed-losses.ts';
 import type { KeyRecord } from '../../keys/key-record.ts';
 import { Ledger } from '../../ledger/ledger.ts';
-import { recordPaths } from '../../ledger/records.ts';
+import { hasRenames } from '../../ledger/rename-records.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import { deviceUses, usedObjects } from '../../plan/steps/device-use.ts';
 import { differencesOf, hasGatedStep, losingRoles, needsLedger } from '../../plan/steps/gated-steps.ts';
@@ -161,9 +161,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   // An AES key in Vault has no fingerprint, so only the ledger can lead to a copy that has got another name.
   const hasVault = Object.values(file.devices).some((device) => isKind(device, 'vault'));
   // Only the ledger knows for which old key a copy has got its name, if the two names differ.
-  // The run reports a state directory that cannot be used.
-  const hasRenamedKeys = async () =>
-    options.hasNewNames === true || (await recordPaths(options.home, ['renames']).catch(() => [])).length > 0;
+  const hasRenamedKeys = async () => options.hasNewNames === true || (await hasRenames(options.home));
   const isAsking = async () =>
     bind.isAlone === true ||
     hasVault ||

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { FingerprintMethod } from '../../../src/keys/fingerprint.ts';
-import { type KeySigns, type Recognition, recogniseKey } from '../../../src/keys/recognise-key.ts';
+import { confirmKey, type KeySigns, type Recognition, recogniseKey } from '../../../src/keys/recognise-key.ts';
 
 type Signs = Partial<KeySigns['locator']> & Omit<KeySigns, 'locator'>;
 
@@ -50,4 +50,16 @@ describe('recogniseKey', () => {
     expect(recogniseKey(key({}), key(RENAMED), true)).toBe('same');
     expect(recogniseKey(key({ kcv: '111111' }), key({ kcv: '111111' }), false)).toBe('other');
   });
+});
+
+it.each<[string, Signs, Signs, boolean | null]>([
+  ['an unchanged name alone', {}, {}, null],
+  ['a lost check value', { kcv: '111111' }, { kcv: null }, null],
+  ['an equal check value under another name', { kcv: '111111' }, { ...RENAMED, kcv: '111111' }, null],
+  ['an unchanged name and check value', { kcv: '111111' }, { kcv: '111111' }, true],
+  ['the same material', material('a'), material('a'), true],
+  ['another check value', { kcv: '111111' }, { kcv: '222222' }, false],
+  ['other material with an equal check value', { ...material('a'), kcv: '11' }, { ...material('b'), kcv: '11' }, false],
+])('confirmKey judges %s', (_, recorded, present, answer) => {
+  expect(confirmKey(key(recorded), key(present))).toBe(answer);
 });
