@@ -32,7 +32,13 @@ import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
 import { whyNoNewSuccessor } from './new-successor.ts';
 import { OldKey } from './old-key.ts';
 import type { Question } from './questions.ts';
-import { foreignIdWithLabel, hasForeignNamesake, type NameQuestion } from './shared-names.ts';
+import {
+  foreignIdWithLabel,
+  foreignPublicKey,
+  hasForeignNamesake,
+  type NameQuestion,
+  type PublicNameQuestion,
+} from './shared-names.ts';
 import type { FoundCopy, Substitute } from './substitute.ts';
 import { ABOUT_SUBSTITUTE, type Answers, type Verdict, verdictOf } from './verdict.ts';
 import { WhatStays } from './what-stays.ts';
@@ -105,6 +111,10 @@ export class Gate {
 
   foreignIdWithLabel(question: NameQuestion): Promise<string | undefined> {
     return foreignIdWithLabel(question, this.#context);
+  }
+
+  foreignPublicKey(question: PublicNameQuestion): Promise<Pick<Locator, 'id' | 'label'> | undefined> {
+    return foreignPublicKey(question, this.#context);
   }
 
   /** True if the device with the role `to` has the material of the key only as the copy of another old key. */

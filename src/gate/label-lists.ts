@@ -28,6 +28,15 @@ class LabelList {
     }
   }
 
+  /** Returns the ids of the keys of this class whose labels the other list has too. */
+  idsWithLabelIn(other: LabelList, keyClass: KeyClass): ReadonlySet<string> {
+    const found = new Set<string>();
+    for (const [place, ids] of this.#byClass.get(keyClass) ?? [])
+      if (other.#byClass.get(keyClass)?.has(place))
+        for (const id of typeof ids === 'string' ? [ids] : ids.keys()) found.add(id);
+    return found;
+  }
+
   /** Maps the id of each key with the class and label of `key` to the number of such keys. */
   idsOf(key: Name): ReadonlyMap<string, number> {
     const ids = this.#byClass.get(key.class)?.get(placeOf(key)) ?? NONE;

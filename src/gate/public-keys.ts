@@ -8,6 +8,7 @@ import { type KeyRecord, type Locator, type Usage, usesIn } from '../keys/key-re
 import type { Ledger } from '../ledger/ledger.ts';
 import { switchingRuns } from '../ledger/way-back.ts';
 import { saltBytes } from '../proof/material.ts';
+import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { PUBLIC_USES } from './weakness.ts';
 
@@ -98,6 +99,16 @@ export function formerPublicObjectsOn(index: DeviceIndex, salt: string, ledger: 
     objects.labels.forgetUniqueLabels();
     return objects;
   });
+}
+
+/** True if the old device has a public object with this fingerprint, and no other public key has its label. */
+export async function hasOwnPublicLabel(
+  from: DeviceIndex,
+  fingerprint: string,
+  { ledger, options }: GateContext,
+): Promise<boolean> {
+  const former = await formerPublicObjectsOn(from, options.salt, ledger);
+  return former.usesOf(fingerprint) !== null && former.labels.rivalOf(fingerprint) === undefined;
 }
 
 async function* publicKeysOn({ bound }: DeviceIndex, salt: string): AsyncIterable<readonly [string, KeyRecord]> {

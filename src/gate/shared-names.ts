@@ -9,9 +9,11 @@ import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
 import type { Locator } from '../keys/key-record.ts';
 import type { KeyEntry } from '../ledger/entry.ts';
 import type { Ledger } from '../ledger/ledger.ts';
+import { hasMaterial, materialOf, refOn } from '../proof/material.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { allLabelsOn, repeatedLabelsOn } from './label-lists.ts';
+import { allLabelsOn, publicLabelsOn, repeatedLabelsOn } from './label-lists.ts';
+import { hasOwnPublicLabel } from './public-keys.ts';
 
 export interface NameQuestion {
   readonly old: Locator;
@@ -83,6 +85,47 @@ export async function foreignIdWithLabel(question: NameQuestion, context: GateCo
     return [...ids.keys()].filter((id) => !isFromNamesake(id));
   });
   return foreign.find((id) => id !== name.id);
+}
+
+export interface PublicNameQuestion {
+  /** The old private key. */
+  readonly old: Locator;
+  /** The serial number of the new device. */
+  readonly serial: string;
+  /** The label that a list or a playbook has chosen for the new public key, in hex. */
+  readonly label: string | undefined;
+  readonly isSuccessor: boolean;
+}
+
+/**
+ * For a pair that has not arrived yet. Returns a public key from elsewhere that has the label which its public key will
+ * get. The devices are asked only if their lists of names show such a label on both sides.
+ */
+export async function foreignPublicKey(
+  { old, serial, label: chosen, isSuccessor }: PublicNameQuestion,
+  context: GateContext,
+): Promise<Pick<Locator, 'id' | 'label'> | undefined> {
+  const [from, to] = [context.indexes.get(old.serial), context.indexes.get(serial)];
+  const material = materialOf(old, context.options.salt);
+  if (from === undefined || to === undefined || old.class !== 'private' || material === undefined) return undefined;
+  if (![from, to].every(({ bound }) => conventionsOf(bound.settings).isToken)) return undefined;
+  const taken = await publicLabelsOn(to);
+  const idsWith = (label: string): readonly string[] =>
+    label === '' ? [] : [...taken.idsOf({ class: 'public', label, id: '' }).keys()];
+  const suspects = await to.once(`ids of taken public labels ${old.serial}`, async () =>
+    (await publicLabelsOn(from)).idsWithLabelIn(taken, 'public'),
+  );
+  if (idsWith(chosen ?? old.label).length === 0 && (chosen !== undefined || !suspects.has(old.id))) return undefined;
+  if (!(await hasOwnPublicLabel(from, material.fingerprint.value, context))) return undefined;
+
+  const label =
+    chosen ?? (await from.bound.device.publicObjectsOf?.(refOn(from.bound, old, material)))?.[0]?.locator.label;
+  if (label === undefined) return undefined;
+  for (const id of idsWith(label)) {
+    const key = { serial, class: 'public', type: old.type, label, id, fingerprint: null } as const;
+    if (isSuccessor || (await hasMaterial(to.bound, key, material)) === false) return key;
+  }
+  return undefined;
 }
 
 const nameInList = ({ serial, class: keyClass, label, id }: Locator): string => [serial, keyClass, label, id].join('/');

@@ -11,7 +11,7 @@ import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import type { OldKey } from '../old-key.ts';
-import { formerPublicObjectsOn, publicObjectsOn } from '../public-keys.ts';
+import { hasOwnPublicLabel, publicObjectsOn } from '../public-keys.ts';
 import { Samples, type TriedKey } from '../samples.ts';
 import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../shared-names.ts';
 import { demandsOn } from '../successor-certificates.ts';
@@ -147,16 +147,13 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
 
   /** Some applications find the public key by its label, and then the private key with the same id. */
   async #rivalOfPublicKey(): Promise<Rival | null> {
-    const { indexes, ledger, options } = this.#context;
+    const { indexes, options } = this.#context;
     const { serial, fingerprint } = this.#old.record.locator;
     const from = indexes.get(serial);
     const isBetweenTokens = this.conventions.isToken && conventionsOf(this.#old.bound.settings).isToken;
     if (!isBetweenTokens || this.record.class !== 'private' || from === undefined || fingerprint === null) return null;
     const { labels } = await publicObjectsOn(this.#on, options.salt);
-    if (labels.isEmpty) return null;
-    const former = await formerPublicObjectsOn(from, options.salt, ledger);
-    if (former.usesOf(fingerprint.value) === null || former.labels.rivalOf(fingerprint.value) !== undefined)
-      return null;
+    if (labels.isEmpty || !(await hasOwnPublicLabel(from, fingerprint.value, this.#context))) return null;
     const rival = labels.rivalOf(await this.#publicFingerprint());
     return rival === undefined ? null : { by: 'public-label', id: rival.id };
   }

@@ -5,6 +5,7 @@
 import { carriesKeys } from '../../device/abilities.ts';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
+import type { Gate } from '../../gate/gate.ts';
 import { lossesIn, NAME_LOSS } from '../../keys/allowed-losses.ts';
 import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../keys/key-record.ts';
 import { isEscrow } from '../../plan-model/model.ts';
@@ -92,10 +93,9 @@ export async function takenNameFindings(
   const holder = servingDevice(step, context);
   const isNew = draft.there === null && findings.every(({ level }) => level !== 'duplicate');
   const name = holder && isNew ? arrivingName(args, holder) : undefined;
-  const id = name && (await gate.foreignIdWithLabel({ old: record.locator, name, hasArrived: false }));
-  if (name === undefined || id === undefined) return [];
-  const rival = `${device} already has another key with the label "${labelText(name.label)}"${id && ` (id ${id})`}`;
-  const fault = `${rival}, so applications that search by label may get the wrong one`;
+  const rival = name && (await rivalOf(gate, { old: record.locator, name, args, isSuccessor: fact === 'successor' }));
+  if (rival === undefined) return [];
+  const fault = `${device} already has ${rival}, so applications that search by label may get the wrong one`;
   if (lossesIn(draft.scope.inputs.allow_lost).includes(NAME_LOSS) || gate.hasConsent(record, NAME_LOSS))
     return [{ level: 'note', reason: fault }];
   if (migration === undefined) {
@@ -104,6 +104,26 @@ export async function takenNameFindings(
   }
   const consent = `if all applications search by id, add ${NAME_LOSS} to the input allow_lost`;
   return [{ level: 'block', reason: `${fault}; ${RENAME} the column new-label in a list of keys; ${consent}` }];
+}
+
+interface Arriving {
+  readonly old: Locator;
+  readonly name: Locator;
+  readonly args: Arguments;
+  readonly isSuccessor: boolean;
+}
+
+/** Describes the key that has the label of the new key, or that of its public key. */
+async function rivalOf(gate: Gate, { old, name, args: { like }, isSuccessor }: Arriving): Promise<string | undefined> {
+  const withLabel = (label: string, id: string): string => `with the label "${labelText(label)}"${id && ` (id ${id})`}`;
+  const id = await gate.foreignIdWithLabel({ old, name, hasArrived: false });
+  if (id !== undefined) return `another key ${withLabel(name.label, id)}`;
+  // A new label is for both halves, unless the new name has one for the public key.
+  const { newName = {} } = isKeyRef(like) ? like : {};
+  const chosen = newName.publicLabel ?? newName.label;
+  const label = chosen === undefined ? undefined : labelHex(chosen);
+  const other = await gate.foreignPublicKey({ old, serial: name.serial, label, isSuccessor });
+  return other && `another public key ${withLabel(other.label, other.id)}`;
 }
 
 /** Returns undefined if only the run will know the name. */
