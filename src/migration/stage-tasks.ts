@@ -121,6 +121,14 @@ export function optionTasks(
   );
   const amountsOf = (all: readonly StageStatus[]) => all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
   const isUnfinished = !given.cutOver && committing.length === 0 && unrecordedFiles > 0;
-  const committed = isUnfinished ? [{ noun: 'file', count: unrecordedFiles }] : amountsOf(committing);
+  // One blocked file stops the cut-over of all files, so the option would not help.
+  const isHeldUp = exposing.length === 0 && committing.some((cutOver) => hasBlockedFile(cutOver, stages));
+  const committed = isUnfinished ? [{ noun: 'file', count: unrecordedFiles }] : amountsOf(isHeldUp ? [] : committing);
   return consentTasks(amountsOf(exposing), committed, stages.some(awaitsRecipient));
+}
+
+/** A cut-over that was planned before its files does not know yet which of them will lack a result. */
+function hasBlockedFile(cutOver: StageStatus, stages: readonly StageStatus[]): boolean {
+  const plans = cutOver.state === 'later' ? stages.filter(({ stage }) => isConverting(stage)) : [cutOver];
+  return plans.some(({ state, summary }) => state !== 'later' && summary.block > 0);
 }

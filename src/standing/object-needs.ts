@@ -38,8 +38,8 @@ export interface Attempt {
 export interface Need {
   readonly kind: TaskKind;
   readonly isDue: boolean;
-  /** The number of listed files, if the need is about them and not about the object itself. */
-  readonly files?: number;
+  /** The listed files, if the need is about them and not about the object itself. */
+  readonly files?: readonly ListedFile[];
 }
 
 /** Nothing can be foreseen for an object with one of these tasks. */
@@ -169,13 +169,10 @@ function* needsBeforeArrival({ name, key, hasArrived }: OpenObject, { migration 
   if (to.adapter === 'kms' && choices.escrow === undefined) yield { kind: 'escrow-device', isDue: false };
 }
 
-function* fileNeeds({ key, hasArrived }: OpenObject, { old, exposed, ready }: Files): Iterable<Need> {
-  // A later version has the files of its key, which must count once.
-  const isCounted = key?.view.versionOf === undefined;
-  const numberOf = (files: readonly ListedFile[]): number => (isCounted ? files.length : 0);
-  if (exposed.length > 0) yield { kind: 'plaintext', isDue: hasArrived, files: numberOf(exposed) };
+function* fileNeeds({ hasArrived }: OpenObject, { old, exposed, ready }: Files): Iterable<Need> {
+  if (exposed.length > 0) yield { kind: 'plaintext', isDue: hasArrived, files: exposed };
   if (old.length + ready.length > 0)
-    yield { kind: 'file-cut-over', isDue: ready.length > 0, files: numberOf(old) + numberOf(ready) };
+    yield { kind: 'file-cut-over', isDue: ready.length > 0, files: [...old, ...ready] };
 }
 
 function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, context: Context): Iterable<Need> {

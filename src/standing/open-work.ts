@@ -85,6 +85,8 @@ class Tally {
   readonly #limit: number;
   readonly #objects: TaskObject[] = [];
   readonly #amounts: Record<string, number> = {};
+  /** Several keys can have one file: the versions of a key, or the keys that have had the name in its row. */
+  readonly #paths = new Set<string>();
   readonly #lost = new Set<string>();
   /** Maps each combination of differences to the first key whose new certificate has it. */
   readonly #changed = new Map<string, { readonly label: string; readonly reason: string }>();
@@ -111,8 +113,10 @@ class Tally {
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
     this.#objects.push({ name, label, hasArrived });
     if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
-    const noun = files !== undefined ? 'file' : key === undefined ? 'object' : 'key';
-    this.#amounts[noun] = (this.#amounts[noun] ?? 0) + (files ?? 1);
+    for (const { path } of files ?? []) this.#paths.add(path);
+    const noun = key === undefined ? 'object' : 'key';
+    if (files === undefined) this.#amounts[noun] = (this.#amounts[noun] ?? 0) + 1;
+    else this.#amounts.file = this.#paths.size;
     for (const use of objection?.lost ?? []) this.#lost.add(use);
     if (objection?.changed === undefined) return;
     const names = objection.changed.join(',');
