@@ -4,6 +4,7 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
 import { recogniseKey } from '../keys/recognise-key.ts';
+import type { KeyEntry } from '../ledger/entry.ts';
 import type { Arrival } from '../ledger/facts.ts';
 import type { FoundRename, Ledger } from '../ledger/ledger.ts';
 import { type Material, materialOf, provesMaterial, readIfThere, refOn, saltBytes } from '../proof/material.ts';
@@ -28,33 +29,55 @@ interface Devices {
   readonly holders: readonly BoundDevice[];
 }
 
+/** `gone` has the entries of old keys that no longer exist. Listed files may still be encrypted with their new keys. */
 export async function renamedArrivals(
   ledger: Ledger,
-  keys: readonly KeyRecord[],
+  { keys, gone }: { readonly keys: readonly KeyRecord[]; readonly gone: readonly KeyEntry[] },
   { old, holders }: Devices,
 ): Promise<readonly FoundRename[]> {
   const renames: FoundRename[] = [];
   for (const holder of holders) {
     const index = new DeviceIndex(holder);
     const serials = [holder.description.serial, ...ledger.formerSerials(holder, [old, ...holders])];
+    const arrivalIn = (entry: KeyEntry | undefined): Arrival | undefined => {
+      const arrivals = entry?.arrivals.filter(({ state }) => state !== 'deleted') ?? [];
+      return serials.flatMap((serial) => arrivals.filter(({ locator }) => locator.serial === serial))[0];
+    };
     const arrivalOf = (key: KeyRecord): Arrival | undefined => {
-      const arrivals = ledger.find(key)?.arrivals.filter(({ state }) => state !== 'deleted') ?? [];
-      const [arrival] = serials.flatMap((serial) => arrivals.filter(({ locator }) => locator.serial === serial));
+      const arrival = arrivalIn(ledger.find(key));
       if (arrival?.kind !== 'copy' || arrival.locator.serial !== serials[0]) return arrival;
       // A check finds a renamed copy by its material. Only the records of listed files need its name before that.
       return ledger.namesFiles && ledger.filesOf(key).length > 0 ? arrival : undefined;
     };
-    await inParallel(keys.filter(arrivalOf), keysAtOnce([holder]), async (key) => {
-      const arrival = arrivalOf(key);
+    const search = async (arrival: Arrival | undefined): Promise<void> => {
       const to = arrival && (await newNameOf(arrival, index, ledger).catch(nullForKey));
       if (arrival && to) renames.push({ from: arrival.locator, to, kcv: null });
-    });
+    };
+    await inParallel(keys.filter(arrivalOf), keysAtOnce([holder]), (key) => search(arrivalOf(key)));
+    const withFiles = ledger.namesFiles ? gone.filter((entry) => ledger.filesOf(entry).length > 0) : [];
+    const orphans = withFiles.flatMap((entry) => arrivalIn(entry) ?? []);
+    await inParallel(withoutReusedNames(orphans, ledger), keysAtOnce([holder]), search);
   }
   return renames;
 }
 
+/**
+ * A rename holds for all earlier facts with its name. So it cannot be recorded for a key whose name a run has given to
+ * another key since.
+ */
+export function withoutReusedNames(arrivals: readonly Arrival[], ledger: Ledger): readonly Arrival[] {
+  if (arrivals.length === 0) return arrivals;
+  const counts = new Map(arrivals.map(({ locator }) => [locatorName(locator), 0]));
+  for (const entry of ledger.allKeys())
+    for (const { locator, state } of entry.arrivals) {
+      const count = state === 'deleted' ? undefined : counts.get(locatorName(locator));
+      if (count !== undefined) counts.set(locatorName(locator), count + 1);
+    }
+  return arrivals.filter(({ locator }) => counts.get(locatorName(locator)) === 1);
+}
+
 /** Returns null if the key still has its name, or if no key of the device proves to be this one. */
-async function newNameOf({ by, locator }: Arrival, index: DeviceIndex, ledger: Ledger): Promise<Locator | null> {
+export async function newNameOf({ by, locator }: Arrival, index: DeviceIndex, ledger: Ledger): Promise<Locator | null> {
   const holder = index.bound;
   const material = materialOf(locator, by.salt);
   if (material === undefined) return null;

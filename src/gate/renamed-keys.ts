@@ -26,16 +26,26 @@ export interface KeyReading {
 }
 
 /** Elsewhere, an identifier of the device is part of the name, or nobody can change a name. */
-const hasChangingNames = ({ settings }: BoundDevice): boolean =>
+export const hasChangingNames = ({ settings }: BoundDevice): boolean =>
   isKind(settings, 'pkcs11') || isKind(settings, 'yubihsm');
 
 export async function followRenamedKeys(reading: KeyReading): Promise<void> {
   const { ledger, old, keys, others, chosen = keys } = reading;
   if (ledger.isEmpty) return;
   if (hasChangingNames(old)) await followOldKeys(reading);
-  await ledger.follow(await renamedArrivals(ledger, chosen, { old, holders: others.filter(hasChangingNames) }));
+  const gone = ledger.namesFiles && (chosen.length > 0 || keys.length === 0) ? goneEntries(reading) : [];
+  const holders = others.filter(hasChangingNames);
+  await ledger.follow(await renamedArrivals(ledger, { keys: chosen, gone }, { old, holders }));
   for (const { locator } of keys) ledger.renames.notePresent(locator);
   ledger.publishRenames();
+}
+
+/** Returns the entries of the old keys that were destroyed or deleted after they had got a copy or a successor. */
+function goneEntries({ ledger, old, keys }: KeyReading): readonly KeyEntry[] {
+  const present = new Set(keys.map((key) => ledger.find(key)));
+  return [...ledger.allKeys()].filter(
+    (entry) => entry.locator.serial === old.description.serial && !present.has(entry) && entry.hasWork,
+  );
 }
 
 async function followOldKeys(reading: KeyReading): Promise<void> {

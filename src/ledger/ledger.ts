@@ -265,7 +265,7 @@ export class Ledger {
         );
     }
     const newNames = new Map(renames.map(({ from, to }) => [locatorName(from), to]));
-    for (const entry of this.keys()) entry.renameArrivals(newNames);
+    for (const entry of this.allKeys()) entry.renameArrivals(newNames);
     [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
   }
 

@@ -3,8 +3,8 @@
 import { isPublicObject, type OtherObject } from '../device/adapter.ts';
 import { compactLocator } from '../keys/compact-record.ts';
 import { type Locator, locatorName } from '../keys/key-record.ts';
-import type { ObjectEntry } from './entry.ts';
-import type { Witness } from './facts.ts';
+import type { KeyEntry, ObjectEntry } from './entry.ts';
+import type { Dated, Witness } from './facts.ts';
 import { isCleared } from './findings.ts';
 import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';
@@ -31,6 +31,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
       if (entry === undefined) continue;
       if (line.key.uses.length > 0) entry.noteWorking(at);
       addRecordedProof(entry, line, fact);
+      if (line.result?.copy !== undefined) addFoundCopy(entry, line.result.copy, fact);
     }
     ledger.knownAt = Math.max(ledger.knownAt, at);
     return;
@@ -139,4 +140,10 @@ function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness
   // People who have written a migration for the way back have not swapped the devices by mistake.
   const isMeant = ledger.choicesOf(device.serial).some(({ to }) => others.some(({ name }) => name === to));
   return ledger.noteDevice(device, by, isMeant || !isReverse);
+}
+
+/** See found-copies.ts. */
+function addFoundCopy(entry: KeyEntry, copy: Locator, fact: Dated): void {
+  const locator = compactLocator(copy);
+  entry.arrive({ ...fact, kind: 'copy', locator, source: locator.fingerprint, isCompared: true, state: 'holds' });
 }

@@ -1,9 +1,9 @@
 /**
  * Stores what keyferry has seen on a whole device, in the folder `ledger/` of the state directory. For each device,
  * only the newest inventory of a run and the newest result of a check are kept. All refusals and cut-overs are kept. A
- * refusal lists the keys whose copies a blocked run has found lost, or has the proofs of pair-proofs.ts. A cut-over
- * lists the keys whose applications have changed to the successors. The first line of a file is its head, and each
- * further line is one object, both as JSON.
+ * refusal lists the keys whose copies a blocked run has found lost, or has the facts of pair-proofs.ts or
+ * found-copies.ts. A cut-over lists the keys whose applications have changed to the successors. The first line of a
+ * file is its head, and each further line is one object, both as JSON.
  */
 
 import { createHash } from 'node:crypto';
@@ -176,7 +176,10 @@ export async function createLedgerFolder(folder: string, what: string): Promise<
 /** A name that begins with a dot belongs to an unfinished write, or to the file system. */
 async function filesIn(home: string): Promise<readonly { readonly path: string; readonly kind: string | undefined }[]> {
   const folder = stateFolder(home, 'check');
-  const names = (await pathExists(folder)) ? await readdir(folder) : [];
+  const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
+    throw fileError(error, `${folder} cannot be read`);
+  });
   return names
     .filter((name) => name.endsWith('.jsonl') && !name.startsWith('.'))
     .map((name) => ({ path: join(folder, name), kind: ledgerKindOf(name) }));

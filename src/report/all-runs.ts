@@ -13,7 +13,7 @@ import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, r
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
 import { type LatestItem, LatestItems } from './latest-items.ts';
 import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
-import { copiesUnderOtherLabels, renamesIn, withPresentName } from './present-names.ts';
+import { copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
@@ -55,10 +55,9 @@ export class AllRuns {
       for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
 
     const devices = this.records.flatMap(({ plan }) => plan.devices);
-    for await (const key of copiesUnderOtherLabels(home, devices, this.#rolledBackAt)) {
-      // A run has the row of a renamed old key under its former name.
-      const isRenamed = renames.formerNames(key.old.locator).length > 0;
-      if (!isRenamed && !this.#mapped.has(identityOf(key))) this.#mapped.set(identityOf(key), key);
+    for await (const key of copiesUnderOtherLabels(home, devices, { since: this.#rolledBackAt, renames })) {
+      const hasRow = [key, ...underFormerNames(key, renames)].some((each) => this.#mapped.has(identityOf(each)));
+      if (!hasRow) this.#mapped.set(identityOf(key), key);
     }
   }
 

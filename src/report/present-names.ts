@@ -35,28 +35,29 @@ export function withPresentName(key: MappedKey, renames: Renames): MappedKey {
 const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) as MappedKey['names'];
 
 /**
- * Yields the copies that the last check of each device has found under another label. `devices` are those of the runs,
- * because only a plan knows enough about a device for a URI. A rollback after `since` may have deleted such a copy.
+ * Yields the copies that checks have found, if they have another label than their old keys. `devices` are those of the
+ * runs, because only a plan knows enough about a device for a URI. A rollback after `since` may have deleted such a
+ * copy, unless its old key is destroyed.
  */
 export async function* copiesUnderOtherLabels(
   home: string,
   devices: readonly PlanDevice[],
-  since: number,
+  { since, renames }: { readonly since: number; readonly renames: Renames },
 ): AsyncIterable<MappedKey> {
   const deviceOf = ({ serial }: Locator): PlanDevice | undefined => devices.find((each) => each.serial === serial);
-  for (const path of await recordPaths(home, ['check'])) {
+  // See ledger/found-copies.ts for the copies in refusals.
+  for (const path of await recordPaths(home, ['check', 'refusal'])) {
     const { head, lines } = await readRecord(path);
-    if (head.at < since) continue;
+    if (head.kind === 'check' && head.at < since) continue;
     for await (const line of lines()) {
-      const copy = line.result?.copy;
-      if (!('key' in line) || line.result === undefined || !isCleared(line.result) || copy === undefined) continue;
-      const { locator } = line.key;
+      if (!('key' in line) || line.result?.copy === undefined || !isCleared(line.result)) continue;
+      const [{ locator }, copy] = [line.key, renames.presentName(line.result.copy, head.at)];
       if (copy.label === locator.label) continue;
       const names = {
         ...EMPTY_ROW,
         ...{ label: textOf(locator.label), class: locator.class, type: locator.type },
         ...{ old_device: head.device.name, old_id: locator.id, outcome: 'already there' },
-        new_device: head.others.find(({ serial }) => serial === copy.serial)?.name ?? '',
+        new_device: [...head.others, ...devices].find(({ serial }) => serial === copy.serial)?.name ?? '',
         ...{ new_id: copy.id, new_label: textOf(copy.label), new_type: copy.type },
       };
       const arrival = { device: deviceOf(copy), locator: copy, sameKey: 'yes' } as const;
@@ -64,3 +65,9 @@ export async function* copiesUnderOtherLabels(
     }
   }
 }
+
+/** Returns the row under each former name of its old key. A run has the row under the name that the key had then. */
+export const underFormerNames = (key: MappedKey, renames: Renames): readonly MappedKey[] =>
+  renames
+    .formerNames(key.old.locator)
+    .map(({ id, label }) => ({ ...key, names: { ...key.names, old_id: id, label: textOf(label) } }));

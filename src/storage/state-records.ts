@@ -91,8 +91,10 @@ export const STATE_RECORDS = {
   refusal: {
     ...LEDGER,
     path: 'ledger/refusal-*.jsonl',
-    holds: 'Copies that a blocked run has found lost, and proofs of EC keys.',
-    ifLost: 'The next check finds the lost copies again. An EC key that is switched off may have no proof.',
+    holds:
+      'Copies that a blocked run has found lost, proofs of EC keys, and copies of destroyed keys that no run has made.',
+    ifLost:
+      'The next check finds the lost copies again. An EC key that is switched off may have no proof, and the mapping may lack a row.',
   },
   'cut-over': {
     ...LEDGER,

@@ -1,5 +1,7 @@
 /** Keys in AWS KMS are known without their tags, and applications find them under the names in the mapping. */
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { yubiHsm } from '../sequences/names/yubihsm.ts';
 import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
 import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
 import { work } from '../support/migration/migration-fixture.ts';
@@ -120,4 +122,30 @@ test('a key that was generated again under its name inherits no copy', async () 
   await fixture.migrate(0, '--allow-plaintext', '-i', 'replace_alias=true');
   expect((await kms.describe('disk')).KeyId).not.toBe(KeyId);
   expect(await stateOf(kms, KeyId)).toBe('Enabled');
+});
+
+test('a renamed key of a YubiHSM keeps its prepared key, up to its destruction and the evidence', async () => {
+  const kms = await servedTarget();
+  const [disk, seal] = [await kms.prepare('alias/app/disk'), await kms.prepare('alias/app/seal', SIGNING)];
+  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10), aSigner('seal', 0x11));
+  fixture.list(`label,kms-key\ndisk,alias/app/disk\nseal,${seal}`, `${ESCROW}\nwithout-switch-off: true`);
+  await fixture.migrate(0, '--allow-plaintext');
+  const old = join(fixture.dir, 'simulated/source');
+  for (const key of yubiHsm.keys(old).filter(({ label }) => label === 'seal'))
+    yubiHsm.rename(old, key, { label: 'retired', id: '0021' });
+  expect((await fixture.migrate(0)).runs).toEqual([]);
+
+  const statement = ['-i', `unused=${UNUSED}`];
+  await fixture.retire(0, 2, ...statement);
+  await fixture.retire(4, 3, '--skip-wait', ...statement);
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait', ...statement);
+  expect(yubiHsm.keys(old)).toEqual([]);
+  await fixture.json(0, 'check');
+  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  expect(await fixture.mapping()).toMatchObject([
+    { label: 'disk', new_id: disk, alias: 'alias/app/disk' },
+    { label: 'seal', new_id: seal },
+  ]);
+  expect([await stateOf(kms, disk), await stateOf(kms, seal), await keyCount(kms)]).toEqual(['Enabled', 'Enabled', 2]);
 });

@@ -1,5 +1,5 @@
 /** A name that has found one key on the old device must find its copy or successor on the new one. */
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { stateOf } from '../gate/two-sites.ts';
@@ -7,7 +7,9 @@ import { inHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
-import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
+import { onToken } from '../support/pkcs11/application-keys.ts';
+import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 
 const threeTokens = (): MigrationFixture =>
@@ -208,6 +210,67 @@ test('the verdict, the mapping and the text for approvers have the present label
   expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8').replace(/\s+/g, ' ')).toMatch(labels);
   await fixture.sign();
   await fixture.retire(0, 3);
+  for (const _ of [1, 2]) await fixture.json(0, 'check');
+  expect(await mapping()).toMatch(/archive-0002,[^ ]*,shop,.*archive-0001,[^ ]*,cloned,/);
+
+  await relabel('shop', 'store');
+  await relabel('cloned', 'twin');
   await fixture.json(0, 'check');
-  expect(await mapping()).toMatch(/archive-0002,[^ ]*,shop,/);
+  expect(await mapping()).toMatch(/archive-0002,[^ ]*,store,.*archive-0001,[^ ]*,twin,/);
+});
+
+test('the copy of one name of a key is not taken for the renamed copy of its second name', async () => {
+  const fixture = await withSecondName('pkcs11');
+  await fixture.json(0, 'run', 'to-hsm', '-i', 'prefix=billing', '--yes');
+  const notes = [await screenOf(fixture, 'check')];
+  await fixture.migrate(0, '--wave', '2');
+  await inHsm(stateOf(fixture, 'target'), async ({ module, session }) => {
+    for (const handle of await module.findObjects(session, template({ LABEL: 'billing' })))
+      await module.C_DestroyObject(session, handle);
+  });
+  // An open need that the gate asks earlier hides the one about names.
+  fixture.write('files.csv', 'path,key,algorithm\nmissing.enc,billing,unknown\n');
+  fixture.describe('keys: keys.csv\ndata: files.csv');
+  notes.push(await screenOf(fixture, 'check'));
+  expect(notes.join()).not.toContain('renamed key');
+});
+
+test.each([
+  ['copy', true],
+  ['successor', false],
+])(
+  'the first plan blocks a %s if a foreign public key has the label of its public key',
+  async (_kind, isExportable) => {
+    const fixture = new MigrationFixture();
+    for (const [device, id] of [
+      ['source', 'own'],
+      ['target', 'foreign'],
+    ] as const)
+      await onToken(fixture, device, (token) => {
+        const common = { TOKEN: true, ID: id };
+        const uses = { SENSITIVE: true, EXTRACTABLE: isExportable, SIGN: true, DECRYPT: false, UNWRAP: false };
+        return makeRsa(token, { ...common, LABEL: 'verifier' }, { ...common, ...uses, LABEL: id });
+      });
+    const lines = (inputs = '') => `inputs: { without_csr: true, wrapping_bits: 2048${inputs} }\n${trusting('own')}`;
+    fixture.describe(lines());
+    expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(
+      /^exit 3.*another public key with the label "verifier"/,
+    );
+    expect(await fixture.labels('target')).toEqual(['foreign']);
+
+    fixture.describe(lines(', allow_lost: name'));
+    expect(await screenOf(fixture, 'migrate', '--dry-run')).toMatch(/^exit 0/);
+    fixture.write('keys.csv', 'label,new-label\nown,shop\n');
+    fixture.describe(`keys: keys.csv\n${lines()}`);
+    await fixture.migrate(0);
+    expect(await fixture.labels('target')).toEqual(['foreign', 'shop']);
+  },
+);
+
+test('a plan stops if it cannot find out whether keys were renamed', async () => {
+  const fixture = threeTokens();
+  await generate(fixture, 'source');
+  mkdirSync(resolve(fixture.dir, '.keyferry'), { recursive: true });
+  symlinkSync('ledger', resolve(fixture.dir, '.keyferry/ledger'));
+  expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=')).toMatch(/^exit 8.*ledger cannot be read/);
 });

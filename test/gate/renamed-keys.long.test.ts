@@ -1,9 +1,10 @@
 /** Somebody renames keys during a migration, or restores a device under another serial number. */
-import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
-import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { yubiHsm } from '../sequences/names/yubihsm.ts';
+import { MigrationFixture, preparedOnce, simulated, work } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
@@ -138,4 +139,59 @@ test('after a rotation by label, the file stays with the renamed key, and the ne
   expect(blocked.stdout).toContain('"orders" may mean the secret key "orders-2024"');
   list('orders-2024');
   await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+});
+
+test('a file keeps the successor of a deleted key, although a new successor takes its name', async () => {
+  const fixture = await converted();
+  await fixture.migrate(0, '--cut-over');
+  await onToken(fixture, 'source', async (token) => {
+    for (const handle of labelled(token, 'orders')) await token.module.C_DestroyObject(token.session, handle);
+  });
+  await generateSecret(fixture, 'orders', FIXED);
+  await fixture.keyferry('check');
+  await rename(fixture, 'target', { orders: { LABEL: 'aside', ID: 'aside' } });
+  expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toMatchObject({ replace: 1 });
+  expect(await fixture.labels('target')).toEqual(['aside', 'inbox', 'mail', 'orders']);
+  expect(readFileSync(join(fixture.dir, 'files.csv.new'), 'utf8')).toContain('a.enc,aside,');
+});
+
+test('after a rotation by label, a blocked file counts once, and holds up the advice to cut over', async () => {
+  const fixture = await converted();
+  await rename(fixture, 'source', { orders: { LABEL: 'orders-2024' } });
+  await generateSecret(fixture, 'orders', { attributes: { EXTRACTABLE: false, ID: 'new' } });
+  fixture.write('keys.csv', 'label,new-label,new-id\norders,orders-2025,25\norders-2024,,\nmail,,\ninbox,,\n');
+  fixture.write('b.enc', readFileSync(join(fixture.dir, 'a.enc')));
+  const rows = readFileSync(join(fixture.dir, 'files.csv'), 'utf8');
+  fixture.write('files.csv', `${rows}b.enc,orders,aes-cbc,${IV.toString('hex')}\n`);
+
+  for (const _ of [1, 2]) {
+    const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
+    expect(stdout).toMatch(/First correct what the plan has blocked.*\n {2}Next: keyferry migrate\n/);
+  }
+  expect(await check(fixture)).toMatch(/because 1 file must pass .*\n.* put 2 re-encrypted files in place/);
+
+  const run = await fixture.keyferry('run', 'reencrypt-data', '-i', 'manifest=files.csv', '--allow-plaintext', '--yes');
+  expect(run.stdout).toContain('a name that another key has had before');
+  expect(run.code).not.toBe(3);
+});
+
+test('without the state directory, a renamed key gets no second copy, and a replaced one stays', async () => {
+  const fixture = await converted();
+  await rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { LABEL: 'b', ID: 'b' } });
+  rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+  fixture.write('keys.csv', 'label\nb\n');
+  await fixture.migrate(3, '--allow-plaintext', '--cut-over');
+  expect(await fixture.labels('target')).toEqual(['inbox', 'mail', 'orders']);
+  expect(await check(fixture)).toMatch(/still needed for 2 of 3 objects/);
+});
+
+test('a key that is renamed on a new YubiHSM gets no second copy, and the mapping follows it', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
+  await fixture.fill('payments-', 1, { type: 'ec-p256' });
+  fixture.describe('inputs: { without_certificates: true }');
+  await fixture.migrate(0, '--allow-plaintext');
+  const target = join(fixture.dir, 'simulated/target');
+  for (const key of yubiHsm.keys(target)) yubiHsm.rename(target, key, { label: 'store', id: '0021' });
+  expect((await fixture.migrate(0, '--allow-plaintext')).runs).toEqual([]);
+  expect((await fixture.keyferry('report', '--all', '--format', 'mapping')).stdout).toContain(',target,0021,store,');
 });

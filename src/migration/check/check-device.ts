@@ -31,6 +31,7 @@ import { Decisions, type Subject } from '../../ledger/decisions.ts';
 import { viewOf } from '../../ledger/entry.ts';
 import { FINDINGS } from '../../ledger/findings.ts';
 import { recordFirstReading } from '../../ledger/first-reading.ts';
+import { keepFoundCopies } from '../../ledger/found-copies.ts';
 import type { LeaveList } from '../../ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../ledger/ledger.ts';
 import { hasRemovedStatement } from '../../ledger/out-of-service.ts';
@@ -89,6 +90,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const decisions = await Decisions.open(options.home, old, options.leave, salt);
   const check = new Check(options, salt, clock, decisions);
   const edition = ledger.editionOf(serial);
+  await keepFoundCopies(options.home, ledger, serial);
   // A check speaks for all objects that exist now, also for those that have appeared since a survey.
   await allOf(
     [old, ...others, ...options.spares, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()),
@@ -180,7 +182,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     adapter: description.adapter,
     serial: description.serial,
   });
-  await ledger.follow(renamedCopies(objects, ledger, others));
+  await ledger.follow(await withRetry(clock, () => renamedCopies(objects, ledger, options)));
   notes.push(...renameNotes(ledger, [old, ...others].map(named)));
   const simulated = [old, ...others].flatMap(({ settings, description }) =>
     description.trust === 'simulated' ? [settings.name] : [],

@@ -15,6 +15,7 @@ import {
 } from '../../../device/built-in/file-record.ts';
 import { giveWay } from '../../../device/in-parallel.ts';
 import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { hasName } from '../../../keys/key-name.ts';
 import { labelText } from '../../../keys/key-record.ts';
 import { FileNames, listedPath } from '../../../storage/file-names.ts';
 import { statIfThere } from '../../../storage/read-file.ts';
@@ -310,7 +311,8 @@ export function isBehind(file: FileReading, row: Cells, newRow: Cells | undefine
   if (state !== 'committed') return false;
   // People may have put the new manifest in the place of the old one.
   const cells = newRow ?? row;
-  const hasOldName = isNameOf(cells.key, original) && !isNameOf(cells.key, result);
+  const hasOldName =
+    [original, result].some((each) => isNameOf(cells.key, each)) && !isNameOf(cells.key, { key: result.key });
   return hasOldName || !hasIv(cells, result) || (cells.algorithm ?? result.algorithm) !== result.algorithm;
 }
 
@@ -351,8 +353,10 @@ function earlierCells({ row, earlier }: ListedFile): Cells | null {
 
 const hasIv = ({ iv = '' }: Cells, encryption: Encryption): boolean => iv.toLowerCase() === encryption.iv;
 
-/** Keeps the name that the operator has written, if it is a name of this key. */
-const nameOf = (encryption: Encryption, written?: string): string =>
-  written !== undefined && isNameOf(written, encryption)
-    ? written
-    : labelText(encryption.key.label) || encryption.key.id;
+/** Keeps the name that the operator has written, if the key still has it. Applications find no key by a former name. */
+function nameOf({ key, formerKeys = [] }: Encryption, written?: string): string {
+  if (written !== undefined && hasName(key, written)) return written;
+  // People name a key by its id if its label is not enough.
+  const wasById = written !== undefined && formerKeys.some(({ id }) => hasName({ id, label: '' }, written));
+  return (wasById ? key.id : labelText(key.label)) || key.id;
+}
