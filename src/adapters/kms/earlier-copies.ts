@@ -37,10 +37,7 @@ export async function earlierCopies(
   digest: string,
   recorded?: RecordedKey,
 ): Promise<readonly EarlierCopy[]> {
-  const tagged = await kms.catalog.ofSource(digest);
-  const isUntagged = recorded !== undefined && tagged.every(({ metadata }) => metadata.KeyId !== recorded.id);
-  const own = isUntagged && recorded.source !== 'other' ? await kms.catalog.ofId(recorded.id) : undefined;
-  const entries = [...tagged, ...(own ? [own] : [])].filter(({ tags }) => tags[GIVEN_UP_TAG] === undefined);
+  const entries = await entriesOf(kms, digest, recorded);
   const copies: EarlierCopy[] = [];
   for (const { metadata } of entries) {
     const id = metadata.KeyId ?? '';
@@ -54,6 +51,18 @@ export async function earlierCopies(
   }
   const rank = ({ state, hasAlias }: EarlierCopy): number => ORDER.indexOf(state) * 2 + (hasAlias ? 0 : 1);
   return copies.sort((a, b) => rank(a) - rank(b) || age(a) - age(b));
+}
+
+async function entriesOf(kms: KmsConnection, digest: string, recorded?: RecordedKey): Promise<readonly CatalogEntry[]> {
+  const tagged = await kms.catalog.ofSource(digest);
+  const isUntagged = recorded !== undefined && tagged.every(({ metadata }) => metadata.KeyId !== recorded.id);
+  const own = isUntagged && recorded.source !== 'other' ? await kms.catalog.ofId(recorded.id) : undefined;
+  return [...tagged, ...(own ? [own] : [])].filter(({ tags }) => tags[GIVEN_UP_TAG] === undefined);
+}
+
+/** True if the catalog has seen a copy with its material. Unlike `earlierCopies`, this reads no key again. */
+export async function hasFilledCopy(kms: KmsConnection, digest: string, recorded?: RecordedKey): Promise<boolean> {
+  return (await entriesOf(kms, digest, recorded)).some(({ metadata }) => metadata.KeyState === 'Enabled');
 }
 
 /** The record of the runs counts more than a tag, which knows the source key only by its name and check value. */

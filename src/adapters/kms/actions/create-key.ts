@@ -21,7 +21,7 @@ import {
   readCreation,
 } from '../creation.ts';
 import { lastingDifferences } from '../differences.ts';
-import { type EarlierCopy, earlierCopies, givingUp, markGivenUp } from '../earlier-copies.ts';
+import { type EarlierCopy, earlierCopies, givingUp, hasFilledCopy, markGivenUp } from '../earlier-copies.ts';
 import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
@@ -177,6 +177,8 @@ async function differencesOf(kms: KmsConnection, given: CreationArguments): Prom
   const { like } = given;
   if (like === undefined || !isCreationKnown(given)) return [];
   if (isPrepared(given)) return await differencesOfPrepared(kms, given);
+  const digest = digestOf(given);
+  if (digest !== null && (await hasFilledCopy(kms, digest, like.recordedKey))) return [];
   const [copy] = await copiesOf(kms, given);
   if (copy !== undefined && copy.state !== 'empty') return [];
   const args = withHashOf(copy?.metadata, given);

@@ -36,6 +36,16 @@ const RSA = sourceKey({ type: 'rsa', class: 'private', bits: 3072, attributes: {
 const COST = expect.stringContaining('costs money each month');
 
 describe('create-key', () => {
+  it('does not read a copy again to say that it has no new differences', async () => {
+    const { device, sent } = await openStubbedKms();
+    await importInto(device, await createdKey(device), AES);
+    await keysOf(device);
+    const before = sent.length;
+    expect(await device.differences?.('create-key', [{ like: sourceKey() }])).toEqual([[]]);
+    expect(sent.slice(before)).not.toContain('DescribeKey');
+    await device.close();
+  });
+
   it('creates the key that the source needs, and marks it with its source', async () => {
     const { device, sent } = await openStubbedKms();
     const { outputs, violations } = await create(device, 'create-key', {
