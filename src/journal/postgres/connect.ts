@@ -97,7 +97,8 @@ async function open(
     query_timeout: answerMs,
     ...(ssl === undefined ? {} : { ssl }),
   });
-  addRevocationLists(client, url);
+  const { PGSSLCRL, PGSSLCRLDIR } = process.env;
+  addRevocationLists(client, url, { PGSSLCRL, PGSSLCRLDIR });
   const watches = [
     ...(enableChannelBinding ? [watchChannelBinding(client)] : []),
     ...(methods === null ? [] : [watchLoginMethod(client, methods)]),

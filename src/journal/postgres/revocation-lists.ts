@@ -7,16 +7,18 @@ import { join } from 'node:path';
 import type { Client } from 'pg';
 import { KeyferryError } from '../../errors/keyferry-error.ts';
 
+type Variables = Readonly<Record<'PGSSLCRL' | 'PGSSLCRLDIR', string | undefined>>;
+
 const PEM_LIST = /-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g;
 
 /** `client` must not be connected yet. As in libpq, a file that does not exist has no effect. */
-export function addRevocationLists(client: Client, url: URL): void {
+export function addRevocationLists(client: Client, url: URL, environment: Variables): void {
   const connection = client.connection as unknown as { ssl: boolean | { rejectUnauthorized?: boolean } };
   const { ssl } = connection;
   if (ssl === false || (ssl !== true && ssl.rejectUnauthorized === false)) return;
   const [file, folder] = [
-    url.searchParams.get('sslcrl') ?? process.env.PGSSLCRL,
-    url.searchParams.get('sslcrldir') ?? process.env.PGSSLCRLDIR,
+    url.searchParams.get('sslcrl') ?? environment.PGSSLCRL,
+    url.searchParams.get('sslcrldir') ?? environment.PGSSLCRLDIR,
   ].map((path) => (path && existsSync(path) ? path : undefined));
   const crl = [...(file ? listsIn(file, () => [file]) : []), ...(folder ? listsIn(folder, filesIn) : [])];
   // The client library hides the private key in this object from a spread.

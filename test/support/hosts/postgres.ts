@@ -160,7 +160,7 @@ export class PostgresServer {
     return certificate;
   }
 
-  /** Call it after `useTls`. Returns the path of a new revocation list, which the certificate of the server has signed. */
+  /** Call it after `useTls`. Returns the path of a new revocation list that the key of the server has signed. */
   revocationList(isRevoked: boolean): string {
     const stem = join(this.#data, isRevoked ? 'revoked' : 'valid');
     const options = { ...this.#surroundings(), cwd: this.#data, stdio: 'ignore' } as const;
