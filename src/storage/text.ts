@@ -63,6 +63,14 @@ export interface ListText {
 /** The characters 0x80 to 0x9f. The decoder of some versions of Node.js returns control characters for them. */
 const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
 
+/** A letter in UTF-8, in bytes. `ß` is left out as a first byte, because German has it before a quotation mark. */
+const UTF8_LETTER = /[\xc2-\xde][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}/;
+/** Readers remove a no-break space at the edge of a cell. The code pages of DOS have a letter there, such as `á`. */
+const SPACE_AT_EDGE = /(?:^|[,;"\s])\xa0|\xa0(?:$|[,;"\s])/;
+
+/** False for UTF-8 with a damaged part, and if a wrong guess would leave no letter that anybody could doubt. */
+const mayBeGuessed = (latin1: string): boolean => !UTF8_LETTER.test(latin1) && !SPACE_AT_EDGE.test(latin1);
+
 /** Like `decodeText`, for lists. Excel saves CSV in the code page of the computer, and the file does not name it. */
 export function decodeList(
   bytes: Uint8Array,
@@ -72,7 +80,7 @@ export function decodeList(
 ): ListText | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const hasMark = declaredEncoding(bytes) !== 'utf-8' || buffer.toString('hex', 0, 3) === 'efbbbf';
-  const isGuessed = !hasMark && bytes.length <= maxBytes && !isUtf8(bytes);
+  const isGuessed = !hasMark && bytes.length <= maxBytes && !isUtf8(bytes) && mayBeGuessed(buffer.toString('latin1'));
   const guess = (): Buffer =>
     Buffer.from(
       buffer.toString('latin1').replaceAll(/[\x80-\x9f]/g, (byte) => WINDOWS_1252.charAt(byte.charCodeAt(0) - 0x80)),

@@ -36,6 +36,19 @@ describe('a list of keys in Windows-1252', () => {
     });
   });
 
+  test.each([
+    ['UTF-8 with a damaged byte', 'label,wave\na,Z\xc3\xbcrich\nb,Z\xfcrich\n', 3],
+    ['a letter of DOS that would be trimmed as a space', 'label,new-label\r\na,Bogot\xa0\r\n', 2],
+    ['such a letter at the start of a label', 'label\n\xa0rea\n', 2],
+  ])('is not assumed for %s', async (_what, csv, line) => {
+    await expect(keyList(csv)).rejects.toMatchObject({ diagnostics: [{ line, message: 'the file is not UTF-8' }] });
+  });
+
+  test('may have a no-break space inside a cell, and German quotation marks', async () => {
+    const { rows } = await keyList('label,note\na,\x84gro\xdf\x93 5\xa0\x80\n');
+    expect(rows[0]?.columns).toEqual({ note: '„groß“ 5\u00a0€' });
+  });
+
   test('is not assumed after a byte order mark', async () => {
     await expect(keyList('\xef\xbb\xbflabel,owner\na,\xfc\n')).rejects.toMatchObject({ code: 'manifest-invalid' });
   });
