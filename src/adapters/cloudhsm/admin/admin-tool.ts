@@ -214,8 +214,11 @@ export interface KeyAttestation {
 /** True if the key availability check has refused the command (user guide, `working-client-sync`). */
 export const lacksSecondHsm = ({ message }: ToolRefusal): boolean => message.includes('available on at least 2 HSMs');
 
-/** The sentences of a throttled HSM in Client SDK 5 and 3 (user guide, `troubleshoot-hsm-throttling`). */
-const BUSY = /Response Code: 187\b|\b0x0*BB\b|could not queue the request|HSM is already busy/i;
+/**
+ * The sentences of a throttled HSM in Client SDK 5 and 3 (user guide, `troubleshoot-hsm-throttling`). A number with
+ * more than eight hex digits is the reference of a key.
+ */
+const BUSY = /Response Code: 187\b|\b0x0{0,6}BB\b|could not queue the request|HSM is already busy/i;
 
 /** True if an HSM had no room for the request. The tool may say so inside or outside its JSON answer. */
 export const isBusy = (error: unknown): boolean =>

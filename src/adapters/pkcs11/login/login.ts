@@ -34,7 +34,7 @@ export interface LoginGuard {
 
 /** The keys whose use a token has refused in a way that may lock them. `name` identifies a key in every process. */
 export interface RefusedKeys {
-  readonly isEmpty: boolean;
+  isEmpty(): boolean;
   /** With --retry-pin, the key is forgotten, and the answer is false. */
   has(name: string): Promise<boolean>;
   add(name: string): Promise<void>;
@@ -105,7 +105,7 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
       // The name of a key takes the place of a PIN. One more entry says that the token has any such key.
       const [account, anyKey] = [`${serial} keys`, new Secret('any')];
       return {
-        isEmpty: refusedPins.recall(account, anyKey) === undefined,
+        isEmpty: () => refusedPins.recall(account, anyKey) === undefined,
         async has(name) {
           if (refusedPins.recall(account, new Secret(name)) === undefined) return false;
           if (options.retryPin) await refusedPins.forget(account, new Secret(name));

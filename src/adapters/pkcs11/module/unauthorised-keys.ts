@@ -30,9 +30,12 @@ export class UnauthorisedKeys {
   /** The keys that have been looked up in the memory. */
   readonly #recalled = new Set<Handle>();
   readonly #memory: RefusedKeys | undefined;
+  /** True if the memory had keys at the last login. Later refusals are known by their handles. */
+  #mustRecall: boolean;
 
   constructor(memory?: RefusedKeys) {
     this.#memory = memory;
+    this.#mustRecall = memory?.isEmpty() === false;
   }
 
   /** Returns why the key cannot move, or null if the device has not refused it. A copy would need no authorisation. */
@@ -64,7 +67,7 @@ export class UnauthorisedKeys {
     const call = USING_CALLS.get(name);
     const keys = (call === undefined ? [] : args.slice(2, name === 'C_WrapKey' ? 4 : 3)) as readonly Handle[];
     const session = args[0] as Handle;
-    if (this.#memory?.isEmpty === false) for (const key of keys) await this.#recall(module, session, key);
+    if (this.#mustRecall) for (const key of keys) await this.#recall(module, session, key);
     if (call !== undefined && (keys.some((key) => this.#refused.has(key)) || this.#refusedPairs.has(keys.join())))
       throw new VendorError(call, NOT_AUTHORISED);
     try {
@@ -73,8 +76,10 @@ export class UnauthorisedKeys {
       // Other objects can get these handles afterwards.
       if (name === 'C_DestroyObject')
         for (const set of [this.#refused, this.#created, this.#recalled]) set.delete(args[1] as Handle);
-      if (name === 'C_Login' && args[1] === CKU.USER)
+      if (name === 'C_Login' && args[1] === CKU.USER) {
         for (const set of [this.#refused, this.#refusedPairs, this.#created, this.#recalled]) set.clear();
+        this.#mustRecall = this.#memory?.isEmpty() === false;
+      }
       return result;
     } catch (error) {
       if (!(error instanceof CryptokiError) || error.value !== NOT_AUTHORISED.value) throw error;

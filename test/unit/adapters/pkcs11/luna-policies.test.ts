@@ -2,8 +2,14 @@
 import { expect, test } from 'vitest';
 import { NEUTRAL_PROFILE } from '../../../../src/adapters/pkcs11/adapter.ts';
 import { createLoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts';
-import { CKA, CKR, LUNA_CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { CKA, CKM, CKR, CKU, LUNA_CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
+import {
+  type Attribute,
+  type Cryptoki,
+  CryptokiError,
+  type TokenInfo,
+} from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
+import { UnauthorisedKeys } from '../../../../src/adapters/pkcs11/module/unauthorised-keys.ts';
 import { lunaClassicPersonality } from '../../../../src/simulators/luna-classic/driver.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { makeKey, openStubbed, SALT, temporaryHome } from '../../../support/pkcs11/pkcs11-devices.ts';
@@ -65,6 +71,25 @@ test('later commands do not try such a key again, except with --retry-pin', asyn
     return refusals;
   };
   expect([await tries(false), await tries(false), await tries(true), await tries(false)]).toEqual([1, 0, 1, 0]);
+});
+
+test('a new login after a lost connection does not try such a key again', async () => {
+  let refusals = 0;
+  const luna = {
+    C_Login: async () => undefined,
+    C_GetAttributeValue: async () => [{ value: Uint8Array.of(1) }],
+    encrypt: async () => {
+      refusals += 1;
+      throw new CryptokiError('C_Encrypt', LUNA_CKR.KEY_NOT_AUTHORIZED);
+    },
+  } as unknown as Cryptoki;
+  const login = createLoginGuard({ home: temporaryHome(), device: 'old', retryPin: false });
+  const module = new UnauthorisedKeys(login.refusedKeys?.({ serial: 'L1' } as TokenInfo)).guard(luna);
+  for (const handle of [7n, 8n]) {
+    await module.C_Login(1n, CKU.USER, '1234');
+    await expect(module.encrypt(1n, { type: CKM.AES_ECB }, handle, new Uint8Array(16))).rejects.toThrow('AUTHORIZED');
+  }
+  expect(refusals).toBe(1);
 });
 
 test('a key that only wraps has a fingerprint on a partition that forbids multipurpose keys', async () => {

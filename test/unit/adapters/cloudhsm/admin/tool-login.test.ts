@@ -56,6 +56,12 @@ test.each([BUSY, 'Error: Response Code: 187'])(
   },
 );
 
+test('a refusal that names the key with the reference 187 is not repeated', async () => {
+  const { open, logins } = cluster(KEYS, '{"error_code":1,"data":"refused for key 0x00000000000000bb"}');
+  await expect(open().keys([])).rejects.toMatchObject({ code: 'device-refused' });
+  expect(logins()).toBe(2);
+});
+
 test('a busy cluster does not show that a new password is wrong', async () => {
   await expect(cluster(BUSY).open().accepts('crypto-user', PIN, 'change')).rejects.toMatchObject({
     code: 'device-busy',
