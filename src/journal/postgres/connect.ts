@@ -60,7 +60,9 @@ export function addTlsFiles(url: URL): void {
   const { PGSSLROOTCERT, PGSSLCERT, PGSSLKEY } = process.env;
   const mode = sslModeOf(url) ?? '';
   if (isSocket(url) || !['prefer', 'require', 'verify-ca', 'verify-full'].includes(mode)) return;
-  if (PGSSLROOTCERT && !searchParams.has('sslrootcert')) searchParams.set('sslrootcert', PGSSLROOTCERT);
+  // Only the modes that verify the server insist on this file.
+  const hasRoots = PGSSLROOTCERT && (mode.startsWith('verify-') || existsSync(PGSSLROOTCERT));
+  if (hasRoots && !searchParams.has('sslrootcert')) searchParams.set('sslrootcert', PGSSLROOTCERT);
   // This word stands for the usual authorities, which the client trusts without a file.
   if (searchParams.get('sslrootcert') === 'system') searchParams.delete('sslrootcert');
   for (const [name, file] of Object.entries({ sslcert: PGSSLCERT, sslkey: PGSSLKEY }))

@@ -125,9 +125,9 @@ export class Database {
     this.leaseMs = 1_000 * seconds;
     url.searchParams.delete('keyferry_lease');
     this.#sslMode = sslModeOf(url);
+    addTlsFiles(url);
     // The client checks certificates with these values too, but it prints a warning about its next version.
     if (isWeakerInPsql(url.searchParams.get('sslmode') ?? '')) url.searchParams.set('sslmode', 'verify-full');
-    addTlsFiles(url);
     this.#url = url;
   }
 

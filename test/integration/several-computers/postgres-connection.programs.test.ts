@@ -191,6 +191,9 @@ test('the variables for TLS and channel binding have the same effect as in psql'
   await expectBoth('guarded', 'sslmode=verify-full', { PGSSLROOTCERT }, true);
   await expectBoth('guarded', '', { PGSSLMODE: 'verify-full', PGSSLROOTCERT }, true);
   await expectBoth('guarded', 'sslmode=disable', { PGSSLROOTCERT }, true);
+  const missing = { PGSSLROOTCERT: join(dir, 'no-such-file'), NODE_EXTRA_CA_CERTS: PGSSLROOTCERT };
+  await expectBoth('guarded', 'sslmode=require', missing, true);
+  await expectBoth('guarded', 'sslmode=verify-full', missing, false);
 
   const [valid, revoked] = [own.revocationList(false), own.revocationList(true)];
   await expectBoth('guarded', `sslmode=verify-full&sslcrl=${valid}`, { PGSSLROOTCERT }, true);
