@@ -85,7 +85,7 @@ test('the fish completion has every command and option', async () => {
   const text = await script('fish');
   expect(text).toContain("-f -a 'resume'");
   expect(text).toMatch(/__fish_seen_subcommand_from run' -l expect-digest -r /);
-  expect(text).toMatch(/-l format -x -a 'mermaid svg html xstate'/);
+  expect(text).toMatch(/-l format -x -a 'mermaid svg html xstate text'/);
 });
 
 test('completion for an unknown shell is a usage error', async () => {

@@ -22,12 +22,8 @@ test('every shipped playbook has a job and a title, and the two usual moves come
     'hand over',
     'administer',
   ]);
-  expect(listed.slice(0, 4).map(({ name }) => name)).toEqual([
-    'classic-to-cloudhsm',
-    'yubihsm-to-kms',
-    'to-hsm',
-    'to-kms',
-  ]);
+  expect(listed.slice(0, 2).map(({ name }) => name)).toEqual(['to-hsm', 'to-kms']);
+  expect((await keyferry(['playbooks'])).stdout).toMatch(/^Move\n {2}classic-to-cloudhsm .*\n {2}yubihsm-to-kms /);
   const { stdout } = await keyferry(['playbooks'], 80);
   expect(stdout).toMatch(/^Move\n {2}classic-to-cloudhsm +Move/);
   expect(widest(stdout)).toBeLessThanOrEqual(80);
@@ -35,7 +31,7 @@ test('every shipped playbook has a job and a title, and the two usual moves come
   expect(names(stdout)).toHaveLength(15);
   expect(names(stdout)).toEqual(expect.arrayContaining(['hsm-backup', 'handover-…', 'retire-keys-…']));
   for (const whole of [await keyferry(['playbooks', '--all'], 80), await keyferry(['playbooks'])])
-    expect(names(whole.stdout)).toEqual(listed.map(({ name }) => name));
+    expect(names(whole.stdout).sort()).toEqual(listed.map(({ name }) => name).sort());
 });
 
 test.each([

@@ -19,7 +19,8 @@ export async function playbooks(
   options: CommonOptions & { readonly all: boolean },
 ): Promise<number> {
   const screen = createScreen(io, requested === undefined ? '' : options.carried);
-  const all = playbooksByJob();
+  // Scripts get the order in which a survey tries the routes.
+  const all = options.json ? playbooksByJob([]) : playbooksByJob();
   if (requested !== undefined) {
     await showPlaybook(screen, namedIn(all, requested), options);
     return 0;

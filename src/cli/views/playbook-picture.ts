@@ -20,8 +20,9 @@ const ITSELF = 'keyferry';
 const STYLE = `
 text { font: 14px system-ui, sans-serif; fill: #1c2330; } .title { font-weight: 600; } .soft { fill: #5b6678; font-size: 13px; }
 .column { fill: #f5f7fa; } .step { fill: #fff; stroke: #98a3b3; } .destroy { stroke: #c4314b; } .create { stroke: #1a7f4b; }
-.step.marked { fill: #fff6e0; stroke: #d99a1c; stroke-width: 3; } .mark { fill: #8a4b00; font-weight: 600; font-size: 13px; }
 path { fill: none; stroke: #5b6678; } marker path { fill: #5b6678; }`;
+const MARK_STYLE = `
+.step.marked { fill: #fff6e0; stroke: #d99a1c; stroke-width: 3; } .mark { fill: #8a4b00; font-weight: 600; font-size: 13px; }`;
 
 /**
  * Returns the effect that decides the colour of a step. A step that deletes only the run's own wrapping keys does not
@@ -96,7 +97,7 @@ export function playbookPicture(playbook: Playbook, marks?: ReadonlyMap<string, 
   const height = y + MARGIN;
   return html`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}">
 <title>${playbook.title}</title>
-<style>${STYLE}</style>
+<style>${STYLE}${marks === undefined ? '' : MARK_STYLE}</style>
 <defs><marker id="arrow" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0L8 4L0 8Z"/></marker></defs>
 <rect width="${width}" height="${height}" fill="#fff"/>
 <text class="title" x="${MARGIN}" y="${MARGIN + 8}">${playbook.title}</text>

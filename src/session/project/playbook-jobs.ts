@@ -12,9 +12,9 @@ export interface ListedPlaybook {
 }
 
 /** Reads only the titles, so no adapter is loaded. Files that somebody has added to the package come last. */
-export function playbooksByJob(): readonly ListedPlaybook[] {
+export function playbooksByJob(first: readonly ShippedName[] = LISTED_FIRST): readonly ListedPlaybook[] {
   const present = packagedPlaybooks().toSorted();
-  const names = new Set([...LISTED_FIRST, ...(Object.keys(SHIPPED) as ShippedName[])]);
+  const names = new Set([...first, ...(Object.keys(SHIPPED) as ShippedName[])]);
   const shipped = [...names].flatMap((name) => (present.includes(name) ? { name, job: SHIPPED[name].job } : []));
   const added = present.filter((name) => !Object.hasOwn(SHIPPED, name)).map((name) => ({ name, job: 'other' }));
   return [...shipped, ...added].map((playbook) => ({
