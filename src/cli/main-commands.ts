@@ -389,7 +389,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     )
     .argument(
       '[RUN]',
-      'the id of a run, the beginning of that id, or latest for the newest unfinished run, which is also the default. If several are unfinished, keyferry asks you on a terminal',
+      'the id of a run, the beginning of that id, or latest; by default the latest unfinished run. On a terminal, latest finds that run too, and keyferry asks you if several are unfinished',
     )
     .option(...CONCURRENCY)
     .option('--wait', 'wait for missing approvals instead of stopping', false)

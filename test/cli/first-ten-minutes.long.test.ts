@@ -101,13 +101,15 @@ test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fi
   expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
 });
 
-test('resume latest finds the paused run behind a newer one that is done', async () => {
+test('resume latest finds the paused run behind a newer one that is done, and only names it to a script', async () => {
   const { cwd, piped } = await aFolder();
   await piped('simulator fill classic --count 3 --prefix payments-');
   await startCli(['run', 'classic-to-cloudhsm', '--yes'], { cwd, signals: ctrlC(1) }).result;
   const { run } = (await piped('status --json')).json;
   await piped('run classic-to-cloudhsm --yes');
-  expect((await piped('resume latest --json')).json).toMatchObject({ run, state: 'done' });
+  expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
+  expect((await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result).code).toBe(0);
+  expect((await piped(`status ${run} --json`)).json.state).toBe('done');
   expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
 });
 
@@ -120,8 +122,17 @@ test('resume latest only names an older run that destroys keys', async () => {
   await startCli(['run', 'own.yaml', '--yes'], { cwd, signals: ctrlC(1) }).result;
   const { run } = (await piped('status --json')).json;
   await piped('run classic-to-cloudhsm --yes');
-  expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
+  const { code, stdout } = await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result;
+  expect([code, stdout]).toEqual([2, expect.stringContaining(`keyferry resume ${run}`)]);
   expect((await piped(`status ${run} --json`)).json.state).toBe('paused');
+});
+
+test('the temporary keys of a paused migration are on devices, and not on the roles of its playbook', async () => {
+  const { cwd, piped } = await aFolder();
+  await piped('simulator fill classic --count 3 --prefix payments-');
+  const { stdout } = await startCli(['migrate', '--yes'], { cwd, signals: ctrlC(1) }).result;
+  for (const screen of [stdout, (await piped('status')).stdout])
+    expect(screen).toMatch(/created for itself on (cluster and classic|classic and cluster)\./);
 });
 
 test('Enter agrees only to what can be undone, also on simulated devices', async () => {
@@ -187,9 +198,15 @@ test('validate and plan advise the comparison that a key service can make', asyn
       stringify({ ...playbook, each, 'after-each': playbook['after-each'].slice(0, 1) }),
     );
   };
-  write();
-  const { stdout, stderr } = await piped('validate own.yaml');
-  expect(stdout + stderr).toContain('add account.confirm-material');
+  // Any key would pass this test.
+  const usable = { do: 'account.check-usable', with: { key: `\${{ steps.imported.key }}` } };
+  for (const more of [[], [usable]]) {
+    write(...more);
+    const { stdout, stderr } = await piped('validate own.yaml');
+    expect(stdout + stderr).toContain('add account.confirm-material');
+  }
+  // An existing KMS key accepts only the material that it had before.
+  await piped('validate --strict kms-reimport kms-replicate kms-rotate to-kms');
   write({ do: 'verify.same-key', with: { source: `\${{ key }}`, target: `\${{ steps.imported.key }}` } });
   await piped('simulator fill classic --count 1 --prefix payments-');
   expect((await piped('plan own.yaml', 3)).stdout).toContain(

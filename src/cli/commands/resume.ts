@@ -37,14 +37,15 @@ export async function resume(
 
 /**
  * A pause advises `resume latest`, so that name still finds the paused run after a newer run has ended. `resume` asks
- * no question, so an older run that takes something away needs its id.
+ * no question, so an older run that takes something away needs its id. A script needs the id of any older run: it
+ * means the run that it has started, and somebody may have paused the older one on purpose.
  */
 async function namedRun(shell: Shell, name: string, options: CommonOptions): Promise<string> {
   const newest = await findRun(options.home, name);
   if (name !== LATEST || !(await recordOf(options.home, newest)).isOver) return newest;
   const unfinished = await unfinishedRuns(options.home, async () => undefined).catch(operatorError);
   if (unfinished instanceof KeyferryError) return newest;
-  if (!unfinished.some(takesAway)) return await chooseRun(shell, options);
+  if (canAsk(shell.io) && !options.json && !unfinished.some(takesAway)) return await chooseRun(shell, options);
   const message = `The latest run, ${newest}, is over. Still unfinished: ${unfinished.map(runInWords).join(', ')}.`;
   throw new KeyferryError('run-finished', message, {
     hint: `Nothing was changed. If you mean the newest of these, name it: keyferry resume ${unfinished[0].run}`,

@@ -77,7 +77,7 @@ export async function showSummary(screen: Screen, record: RunRecord, name: strin
     ...(await resultLinesOf(record)),
     ...lastingPhrases(await lastingFactsOf(record), NAMED).map((phrase) => styles.yellow(entry(phrase))),
     ...(verified === undefined ? [] : [`  ${verifiedText(verified, nounOf(plan), styles)}`]),
-    ...firstOf(leftoverLines([...record.held, ...record.leftovers], styles)),
+    ...firstOf(leftoverLines([...record.held, ...record.leftovers], plan, styles)),
   ];
   await screen.result(lines.join('\n'));
   await screen.next(`report ${name} --format csv --out report.csv`, `get a row for each ${nounOf(plan)}`);

@@ -66,7 +66,7 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...missedLines(result, missed, styles),
     ...missedLines({ plan, missed: result.unrenewed?.first ?? [] }, result.unrenewed?.count ?? 0, styles),
     ...unusableLines(result).map((line) => styles.yellow(line)),
-    ...leftoverLines(result.leftovers, styles),
+    ...leftoverLines(result.leftovers, plan, styles),
     ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
     ...(isOver(state) ? defaultLines(plan, styles) : []),
   ];
@@ -122,7 +122,9 @@ function missedLines(
 const SHOWN_ENDING = 10;
 
 /** Names every object that a run has left behind, and only counts those that it still needs. */
-export function leftoverLines(leftovers: RunResult['leftovers'], styles: Styles): string[] {
+export function leftoverLines(byRole: RunResult['leftovers'], plan: RunResult['plan'], styles: Styles): string[] {
+  const names = new Map(plan.devices?.map(({ role, name }) => [role, name]));
+  const leftovers = byRole.map((left) => ({ ...left, device: names.get(left.device) ?? left.device }));
   const held = leftovers.filter(isHeld);
   const ending = leftovers.filter(isEnding);
   const devices = [...new Set(held.map(({ device }) => escapeControls(device)))].join(' and ');

@@ -161,7 +161,7 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
       return `  ${escapeControls(device.role)}: ${escapeControls(device.name)}, serial ${escapeControls(serialText(device.serial))}, ${trust}`;
     }),
   ];
-  return [...lines, ...leftoverLines([...record.held, ...record.leftovers], styles).map((line) => `  ${line}`)];
+  return [...lines, ...leftoverLines([...record.held, ...record.leftovers], plan, styles).map((line) => `  ${line}`)];
 }
 
 /** Number of events that `status` shows. The report has all. */

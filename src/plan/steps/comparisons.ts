@@ -42,9 +42,21 @@ export function comparedCopy({ spec: { role }, with: args }: Step, playbook: Ste
 export function uncomparedArrival(playbook: Steps, scope: Scope): Step | undefined {
   const { over, each, afterEach } = playbook;
   if (over?.kind !== 'keys') return undefined;
-  if ([...each, ...afterEach].some((step) => provesCopy(step, playbook) && mayRun(step, scope))) return undefined;
+  const needsSource = each.some((step) => fillsNewServiceKey(step, playbook));
+  const compares = (step: Step): boolean => provesCopy(step, playbook) && (!needsSource || seesSource(step, playbook));
+  if ([...each, ...afterEach].some((step) => compares(step) && mayRun(step, scope))) return undefined;
   return each.find(({ spec }) => spec.role?.kind === 'unwrap' || spec.role?.kind === 'import');
 }
+
+/** A new key of a service accepts any material. An existing key and its replicas accept only their own. */
+function fillsNewServiceKey({ spec, with: args }: Step, playbook: Steps): boolean {
+  const creation = spec.establishes === 'service-copy' ? producerOf(args.key, playbook) : undefined;
+  return creation?.spec.effect === 'create' && creation.with.key === undefined;
+}
+
+/** A step that gets nothing of the source key can only show that the copy works. */
+const seesSource = (step: Step, playbook: Steps): boolean =>
+  Object.values(step.with).some((template) => comesFromItem(template, playbook));
 
 /**
  * A key service shows nothing of a symmetric key, so the built-in comparison would block it. Returns the advice for a
