@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { addressFingerprint } from '../src/keys/address-fingerprint.ts';
+import { addressFingerprint } from '../src/primitives/keys/address-fingerprint.ts';
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
 
 const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));

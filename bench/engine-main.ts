@@ -5,14 +5,14 @@
 
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { openRunStore } from '../src/journal/run-store.ts';
-import { Ledger } from '../src/ledger/ledger.ts';
+import { loadAdapters } from '../src/operations/project/registry.ts';
 import { makePlan } from '../src/plan/make-plan.ts';
 import { usableMechanisms } from '../src/plan/steps/routes.ts';
 import { resolveInputs } from '../src/playbook/inputs.ts';
 import { loadPlaybook } from '../src/playbook/parse-playbook.ts';
-import { loadAdapters } from '../src/session/project/registry.ts';
-import { delayOptimisation, limitHeapGrowth } from '../src/v8-settings.ts';
+import { delayOptimisation, limitHeapGrowth } from '../src/primitives/v8-settings.ts';
+import { openRunStore } from '../src/records/journal/run-store.ts';
+import { Ledger } from '../src/records/ledger/ledger.ts';
 import { startRun } from '../src/workflows/engine.ts';
 import { fillSource, openEngineDevices, routeOf } from './engine-devices.ts';
 import type { EngineMessage, EngineReply, EngineRequest } from './engine-messages.ts';

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { recordPath, resultPath } from '../src/adapters/files/listed/reencrypted-file.ts';
 import { CALL_BYTES } from '../src/adapters/pkcs11/jobs/data/data-encryption.ts';
-import type { RunDocument } from '../src/report/documents.ts';
+import type { RunDocument } from '../src/operations/report/documents.ts';
 import { CK, CLASS, type Handle, KEY, PlainModule } from '../test/support/modules/plain-module.ts';
 import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import { type CaseOptions, type CaseResult, caseResult, median, PROVING_GOAL, round } from './case.ts';

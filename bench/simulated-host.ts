@@ -3,7 +3,7 @@
  * device.
  */
 import { serveParent } from '../src/adapters/pkcs11/host/serve-parent.ts';
-import { driverOf } from '../src/session/project/registry.ts';
+import { driverOf } from '../src/operations/project/registry.ts';
 
 serveParent(async (setup, pin) => {
   // The setup has a place for the path of a module only: here it is the settings.

@@ -37,10 +37,10 @@ export type {
 export type { KeyTarget } from './device/store/key-target.ts';
 export type { OpenStore } from './device/store/open-store.ts';
 export { actionsIn, creationsIn, type StoreAction } from './device/store/store-actions.ts';
-export { KeyferryError } from './errors/keyferry-error.ts';
-export type { EcbSample } from './keys/fingerprint.ts';
-export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './keys/fingerprint.ts';
-export type { KeyRef, Versions } from './keys/key-record.ts';
-export type { Secret } from './keys/secret.ts';
-export type { WrappedKey } from './keys/wrapped-key.ts';
-export { object, optional, path, required, withDefault } from './schema/shape.ts';
+export { KeyferryError } from './primitives/errors/keyferry-error.ts';
+export type { EcbSample } from './primitives/keys/fingerprint.ts';
+export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './primitives/keys/fingerprint.ts';
+export type { KeyRef, Versions } from './primitives/keys/key-record.ts';
+export type { Secret } from './primitives/keys/secret.ts';
+export type { WrappedKey } from './primitives/keys/wrapped-key.ts';
+export { object, optional, path, required, withDefault } from './primitives/schema/shape.ts';

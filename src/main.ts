@@ -21,7 +21,7 @@ async function hasPrintedHelp(): Promise<boolean> {
 
 try {
   if (!(await hasPrintedHelp())) {
-    const { importJoined } = await import('./storage/joined/load-joined.ts');
+    const { importJoined } = await import('./primitives/storage/joined/load-joined.ts');
     await importJoined(new URL('./process.ts', import.meta.url));
   }
 } catch (error) {

@@ -8,12 +8,12 @@ import { runCommandLine } from './cli/command-line.ts';
 import { createShell } from './cli/shell.ts';
 import { createInterrupts, INTERRUPTED } from './cli/terminal/interrupts.ts';
 import { createOutput, type Io } from './cli/terminal/io.ts';
-import { ERROR_CODES } from './errors/codes.ts';
-import { Interruption } from './errors/interruption.ts';
-import { KeyferryError } from './errors/keyferry-error.ts';
-import { loadFailure } from './session/package-files.ts';
-import { ownEnvironment } from './storage/program-environment.ts';
-import { delayOptimisation, limitHeapGrowth, loadUsualBuiltIns } from './v8-settings.ts';
+import { loadFailure } from './operations/project/package-files.ts';
+import { ERROR_CODES } from './primitives/errors/codes.ts';
+import { Interruption } from './primitives/errors/interruption.ts';
+import { KeyferryError } from './primitives/errors/keyferry-error.ts';
+import { ownEnvironment } from './primitives/storage/program-environment.ts';
+import { delayOptimisation, limitHeapGrowth, loadUsualBuiltIns } from './primitives/v8-settings.ts';
 
 const BUG = 70;
 const OUTPUT_LOST = ERROR_CODES['output-unwritable'].exitCode;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../src/adapters/files/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../src/device/built-in/built-ins.ts';
-import { STATE_KINDS, stateRecord } from '../src/storage/state-records.ts';
+import { STATE_KINDS, stateRecord } from '../src/primitives/storage/state-records.ts';
 import { checkBorder, GATEWAYS } from './support/repository/core-border.ts';
 import {
   type ArchitectureExceptions,
@@ -32,14 +32,17 @@ const EXCEPTIONS: ArchitectureExceptions = {
     'src/main.ts': 'the entry point, which ends the process if the composition root cannot be loaded',
     'src/process.ts': 'the composition root',
     'src/library/library-caller.ts': 'the composition root of the library, which only reads the environment',
-    'src/storage/joined/compile-cache.ts': 'it runs before the composition root, and obeys the switch of Node.js',
-    'src/storage/program-environment.ts': 'the one place that says what other programs inherit',
+    'src/primitives/storage/joined/compile-cache.ts':
+      'it runs before the composition root, and obeys the switch of Node.js',
+    'src/primitives/storage/program-environment.ts': 'the one place that says what other programs inherit',
     'src/adapters/pkcs11/host/serve-parent.ts':
       'the composition root of a device host: a process of its own, tied to the one that forked it',
-    'src/journal/postgres/connect.ts': 'the PostgreSQL client reads its settings from the environment, like psql',
-    'src/journal/postgres/password.ts': 'the PostgreSQL client reads its password from the environment, like psql',
+    'src/records/journal/postgres/connect.ts':
+      'the PostgreSQL client reads its settings from the environment, like psql',
+    'src/records/journal/postgres/password.ts':
+      'the PostgreSQL client reads its password from the environment, like psql',
   },
-  vendorNames: { 'src/session/project/registry.ts': 'the list of all adapters' },
+  vendorNames: { 'src/operations/project/registry.ts': 'the list of all adapters' },
 };
 
 function sources(folder: string): Map<string, string> {
@@ -58,7 +61,7 @@ const core = readFileSync(join(ROOT, 'test/core-modules.txt'), 'utf8').split('\n
 describe('the architecture', () => {
   test('the search finds the source files', () => {
     expect([...files.keys()]).toEqual(
-      expect.arrayContaining(['src/process.ts', 'src/device/adapter.ts', 'src/journal/journal.ts']),
+      expect.arrayContaining(['src/process.ts', 'src/device/adapter.ts', 'src/records/journal/journal.ts']),
     );
   });
 
@@ -72,14 +75,18 @@ describe('the architecture', () => {
   });
 
   test('one file reads the causes that are stored in sentences', () => {
-    const others = [...files].filter(([path]) => path !== 'src/plan-model/causes.ts');
+    const others = [...files].filter(([path]) => path !== 'src/records/plans/causes.ts');
     const hasCause = /already-there[:|]|['`^|]blocked\)?: /;
     expect(others.filter(([, text]) => hasCause.test(text)).map(([path]) => path)).toEqual([]);
   });
 
   test.each([
-    ['creates tasks', /\b(newTask|taskAbout)\(/, 'src/standing/'],
-    ['takes the name of a stage out of a plan', /migration\?\.(split|startsWith|endsWith)/, 'src/plan-model/model.ts'],
+    ['creates tasks', /\b(newTask|taskAbout)\(/, 'src/operations/status/'],
+    [
+      'takes the name of a stage out of a plan',
+      /migration\?\.(split|startsWith|endsWith)/,
+      'src/records/plans/model.ts',
+    ],
   ])('one place %s', (_job, pattern, place) => {
     const others = [...files].filter(([path, text]) => !path.startsWith(place) && pattern.test(text));
     expect(others.map(([path]) => path)).toEqual([]);
@@ -100,7 +107,7 @@ describe('the architecture', () => {
     const allowed = /join\(folderOf\(home\), name\)|join\(home, '\.(?:vault|bao|vault-token)'\)/g;
     const pattern = new RegExp(`${joined}|${named}`);
     const builders = [...files].filter(([, text]) => pattern.test(text.replaceAll(allowed, '')));
-    expect(builders.map(([path]) => path)).toEqual(['src/storage/state-records.ts']);
+    expect(builders.map(([path]) => path)).toEqual(['src/primitives/storage/state-records.ts']);
   });
 
   test.each([
@@ -146,7 +153,7 @@ describe('the architecture', () => {
     ]);
     // Plans of earlier releases record no facts, so their converter has to know the names.
     const others = [...files].filter(
-      ([path]) => !/^src\/(?:adapters\/files|device\/built-in)\//.test(path) && path !== 'src/plan-model/facts.ts',
+      ([path]) => !/^src\/(?:adapters\/files|device\/built-in)\//.test(path) && path !== 'src/records/plans/facts.ts',
     );
     expect(
       others.flatMap(([path, text]) =>

@@ -8,11 +8,11 @@ import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
 import { generateManPages } from '../scripts/docs/man-pages.ts';
 import { generateMovedPages } from '../scripts/docs/moved-pages.ts';
-import { ERROR_CODES } from '../src/errors/codes.ts';
 import { NEEDS } from '../src/gate/needs.ts';
-import { FINDING_HELP } from '../src/ledger/finding-help.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
-import { modulesNamed } from '../src/storage/pkcs11-modules.ts';
+import { ERROR_CODES } from '../src/primitives/errors/codes.ts';
+import { modulesNamed } from '../src/primitives/storage/pkcs11-modules.ts';
+import { FINDING_HELP } from '../src/records/ledger/finding-help.ts';
 import { commandsOf, PAGES } from './manual/page.ts';
 import { FIXTURES, RUN_ELSEWHERE } from './manual/pages.ts';
 import { ADAPTERS } from './support/engine/adapters.ts';
@@ -94,7 +94,7 @@ describe('src/AUDIT.md', () => {
 
   test('has the rows of the table of evidence, each with its evidence in the same order', () => {
     const namesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name);
-    const inCode = [...read('src/proof/prove.ts').matchAll(/^ {2}(\w+): \[([^\]]+)\]/gm)].map(
+    const inCode = [...read('src/device/proof/prove.ts').matchAll(/^ {2}(\w+): \[([^\]]+)\]/gm)].map(
       ([, purpose, row = '']) => [purpose, ...namesIn(row, /by\.(\w+)/g)],
     );
     const table = /^\| purpose \|.*\n(?:\|.*\n)+/m.exec(read('src/AUDIT.md'))?.[0] ?? '';

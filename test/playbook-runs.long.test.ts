@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { USAGE_ATTRIBUTES } from '../src/keys/key-record.ts';
+import { USAGE_ATTRIBUTES } from '../src/primitives/keys/key-record.ts';
 import { lastJson } from './support/cli/built-cli.ts';
 import { runCli } from './support/cli/cli-in-process.ts';
 import { accountKeys } from './support/kms/kms-route-oracle.ts';

@@ -47,31 +47,31 @@ const ALLOWED = new Set([
   'src/cli/terminal/interrupts.ts',
   'src/cli/terminal/io.ts',
   'src/cli/laboratory-commands.ts',
-  'src/session/package-files.ts',
+  'src/operations/project/package-files.ts',
   'src/cli/terminal/printed-commands.ts',
   'src/cli/terminal/screen.ts',
   'src/cli/shell.ts',
   'src/cli/signature-commands.ts',
   // V8 must get its flags before the work begins.
-  'src/v8-settings.ts',
+  'src/primitives/v8-settings.ts',
   // Help folds its lines to the terminal's width.
   'get-east-asian-width',
   'src/cli/terminal/display-width.ts',
   'src/cli/terminal/styles.ts',
   // Repeats the options of the operator in suggested commands.
-  'src/encoding/shell-word.ts',
-  'src/encoding/wording.ts',
-  'src/errors/brand.ts',
-  'src/errors/codes.ts',
-  'src/errors/interruption.ts',
-  'src/errors/keyferry-error.ts',
+  'src/primitives/encoding/shell-word.ts',
+  'src/primitives/encoding/wording.ts',
+  'src/primitives/errors/brand.ts',
+  'src/primitives/errors/codes.ts',
+  'src/primitives/errors/interruption.ts',
+  'src/primitives/errors/keyferry-error.ts',
   // Refuses a placeholder as the value of an option.
-  'src/keys/statement.ts',
-  'src/schema/nearest.ts',
+  'src/primitives/keys/statement.ts',
+  'src/primitives/schema/nearest.ts',
   'src/simulators/consoles/editions.ts',
   'src/simulators/consoles/tools.ts',
   'src/simulators/served.ts',
-  'src/storage/program-environment.ts',
+  'src/primitives/storage/program-environment.ts',
 ]);
 const isTooMuch = (module: string): boolean => !ALLOWED.has(module);
 
@@ -125,7 +125,7 @@ describe('the search for imports', () => {
   });
 
   it.each([
-    ['src/session/project/registry.ts', true],
+    ['src/operations/project/registry.ts', true],
     ['src/cli/commands/run.ts', true],
     ['yaml', true],
     ['src/cli/main-commands.ts', false],

@@ -7,7 +7,7 @@ import { files } from '../../src/adapters/files/adapter.ts';
 import { type ActionSpec, FACTS } from '../../src/device/action-spec.ts';
 import type { Adapter } from '../../src/device/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../../src/device/built-in/built-ins.ts';
-import type { Field, Shape } from '../../src/schema/shape.ts';
+import type { Field, Shape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
 import { cell, nameShape, type Sections, sentence, shapeTable } from './shape-table.ts';

@@ -1,10 +1,10 @@
 /** docs/8-reference/catalogue.md: every playbook of the package, with its devices, its inputs and their defaults. */
 import { fileURLToPath } from 'node:url';
-import { groupBy } from '../../src/lists-by-key.ts';
+import { readPlaybook } from '../../src/operations/project/named-playbook.ts';
+import { packagedPlaybook } from '../../src/operations/project/package-files.ts';
+import { playbooksByJob } from '../../src/operations/project/playbook-jobs.ts';
 import type { InputSpec, Playbook } from '../../src/playbook/model.ts';
-import { packagedPlaybook } from '../../src/session/package-files.ts';
-import { readPlaybook } from '../../src/session/project/named-playbook.ts';
-import { playbooksByJob } from '../../src/session/project/playbook-jobs.ts';
+import { groupBy } from '../../src/primitives/lists-by-key.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { cell, sentence } from './shape-table.ts';
 

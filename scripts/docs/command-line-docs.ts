@@ -3,10 +3,10 @@
  * `--json` prints.
  */
 import type { Command } from 'commander';
-import { SURVEY_COLUMNS } from '../../src/migration/survey/survey-csv.ts';
-import { ALL_RUNS_COLUMNS } from '../../src/report/all-runs.ts';
-import { REPORT_COLUMNS } from '../../src/report/csv.ts';
-import { MAPPING_COLUMNS } from '../../src/report/mapping.ts';
+import { SURVEY_COLUMNS } from '../../src/operations/migration/survey/survey-csv.ts';
+import { ALL_RUNS_COLUMNS } from '../../src/operations/report/all-runs.ts';
+import { REPORT_COLUMNS } from '../../src/operations/report/csv.ts';
+import { MAPPING_COLUMNS } from '../../src/operations/report/mapping.ts';
 import { argumentTerm, declaredProgram, listedCommands } from './declared-commands.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { EXIT_CODE_PRECEDENCE, EXIT_CODES } from './exit-codes.ts';

@@ -1,7 +1,7 @@
 /** The tables of the manual with the settings of every adapter and driver. */
 import type { Adapter } from '../../src/device/adapter.ts';
 import { HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
-import type { ObjectShape, Shape } from '../../src/schema/shape.ts';
+import type { ObjectShape, Shape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
 import { sentence, shapeTable } from './shape-table.ts';

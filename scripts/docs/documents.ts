@@ -1,6 +1,6 @@
 /** Every generated document, for scripts/generate.ts and for the test that compares them with what is checked in. */
 
-import { loadAdapters } from '../../src/session/project/registry.ts';
+import { loadAdapters } from '../../src/operations/project/registry.ts';
 import { generateActionDocs } from './action-docs.ts';
 import { generateCatalogue } from './catalogue.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';

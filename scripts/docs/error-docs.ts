@@ -1,5 +1,5 @@
 /** docs/errors.md from the table of error codes: every code, grouped by the exit code it ends with. */
-import { ERROR_CODES, type ErrorCodeSpec, type ErrorScope } from '../../src/errors/codes.ts';
+import { ERROR_CODES, type ErrorCodeSpec, type ErrorScope } from '../../src/primitives/errors/codes.ts';
 import { EXIT_CODE_PRECEDENCE, EXIT_CODES } from './exit-codes.ts';
 import { cell } from './shape-table.ts';
 
@@ -17,7 +17,7 @@ const SCOPES: Readonly<Record<ErrorScope, string>> = {
 
 const INTRODUCTION = `# Error codes
 
-<!-- Generated from src/errors/codes.ts by: npm run generate -->
+<!-- Generated from src/primitives/errors/codes.ts by: npm run generate -->
 
 This page says what each error of keyferry means, and what to do about it. An error message ends with its code in brackets, such as \`[token-not-found]\`. Look
 that code up below, or type \`keyferry help token-not-found\`.

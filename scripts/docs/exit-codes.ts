@@ -1,6 +1,6 @@
 /**
  * The meaning of each exit code, for docs/errors.md and docs/8-reference/command-line.md.
- * src/errors/codes.ts assigns the codes to errors, and src/process.ts adds 70 and 130.
+ * src/primitives/errors/codes.ts assigns the codes to errors, and src/process.ts adds 70 and 130.
  */
 
 export const EXIT_CODES: ReadonlyMap<number, string> = new Map([

@@ -1,7 +1,7 @@
 /** docs/8-reference/findings.md from the table of findings and from their help. */
 import { posix } from 'node:path';
-import { FINDING_HELP, FINDING_NAMES, screenWords } from '../../src/ledger/finding-help.ts';
-import { FINDINGS } from '../../src/ledger/findings.ts';
+import { FINDING_HELP, FINDING_NAMES, screenWords } from '../../src/records/ledger/finding-help.ts';
+import { FINDINGS } from '../../src/records/ledger/findings.ts';
 import type { GeneratedFile } from './error-docs.ts';
 
 const PATH = 'docs/8-reference/findings.md';
@@ -18,7 +18,7 @@ export const generateFindingDocs = (): GeneratedFile => ({
   path: PATH,
   text: `# Findings
 
-<!-- Generated from src/ledger/findings.ts and its help by: npm run generate -->
+<!-- Generated from src/records/ledger/findings.ts and its help by: npm run generate -->
 
 [\`keyferry check\`](../4-check/check.md) reports one *finding* for each object on the old device. The tables give its name in the JSON output, and its words on
 the screen, where "source" stands for your old device and "target" for the new one. \`keyferry help FINDING\` prints the same explanation.

@@ -1,11 +1,11 @@
 /** The table of all inputs that `migration.yaml` can have, from the playbooks that `migrate` and `retire` run. */
 import { fileURLToPath } from 'node:url';
-import { groupBy } from '../../src/lists-by-key.ts';
+import { readPlaybook } from '../../src/operations/project/named-playbook.ts';
+import { packagedPlaybook } from '../../src/operations/project/package-files.ts';
 import type { InputSpec } from '../../src/playbook/model.ts';
 import { ROUTES } from '../../src/playbook/shipped.ts';
 import { type OWN_INPUTS, STAGES } from '../../src/playbook/stages.ts';
-import { packagedPlaybook } from '../../src/session/package-files.ts';
-import { readPlaybook } from '../../src/session/project/named-playbook.ts';
+import { groupBy } from '../../src/primitives/lists-by-key.ts';
 import { cell, sentence } from './shape-table.ts';
 
 /** The migration refuses `prefix` and `trust`, and gives each stage the others from its own fields. */

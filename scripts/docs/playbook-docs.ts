@@ -8,7 +8,7 @@ import { FUNCTIONS, LOOPS, METHODS } from '../../src/playbook/cel-rules.ts';
 import { MIGRATION } from '../../src/playbook/migration-file.ts';
 import { CANARY, PLAYBOOK, STEP, STEP_OR_GROUP } from '../../src/playbook/shape.ts';
 import { COUNT_TYPES, ITEM_FIELDS, KEY_FIELDS, ROW_FIELDS } from '../../src/playbook/symbols.ts';
-import type { Shape } from '../../src/schema/shape.ts';
+import type { Shape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
 import { type Sections, shapeTable } from './shape-table.ts';

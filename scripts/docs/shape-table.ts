@@ -1,6 +1,6 @@
 /** A shape as the rows of a Markdown table: one row for each field, nested ones by their dotted path. */
-import { describeShape } from '../../src/schema/describe-shape.ts';
-import type { Field, ObjectShape, Shape } from '../../src/schema/shape.ts';
+import { describeShape } from '../../src/primitives/schema/describe-shape.ts';
+import type { Field, ObjectShape, Shape } from '../../src/primitives/schema/shape.ts';
 
 /** Shapes that have a section of their own: rows link to it instead of repeating it. */
 export type Sections = ReadonlyMap<Shape, string>;

@@ -1,5 +1,10 @@
 /** docs/8-reference/state-directory.md from the catalogue of the state directory. */
-import { type Sharing, STATE_KINDS, type StateRecord, stateRecord } from '../../src/storage/state-records.ts';
+import {
+  type Sharing,
+  STATE_KINDS,
+  type StateRecord,
+  stateRecord,
+} from '../../src/primitives/storage/state-records.ts';
 import type { GeneratedFile } from './error-docs.ts';
 
 const SHARING: Readonly<Record<Sharing, string>> = {
@@ -11,7 +16,7 @@ const SHARING: Readonly<Record<Sharing, string>> = {
 
 const INTRODUCTION = `# The state directory
 
-<!-- Generated from src/storage/state-records.ts by: npm run generate -->
+<!-- Generated from src/primitives/storage/state-records.ts by: npm run generate -->
 
 This page lists every record in the state directory, which is the folder \`.keyferry\` unless you name another with \`--home\`. A \`*\` in a path stands for a name
 that keyferry chooses. The column **with a database** applies to [computers that share a journal](../7-automate/several-machines.md).

@@ -14,7 +14,7 @@ const META = -2;
 
 /**
  * `name` is the path of the module in dist/. Returns the text of the function, and the names of the modules for its
- * parameters. The first parameter is a `JoinedModule` (src/storage/joined/load-joined.ts).
+ * parameters. The first parameter is a `JoinedModule` (src/primitives/storage/joined/load-joined.ts).
  */
 export function moduleFunction(name, source) {
   const [found, exported] = parse(source, name);

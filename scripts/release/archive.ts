@@ -1,7 +1,7 @@
 /** Puts together the archive for one platform: the package, its native libraries, a runtime and the licences. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { BUILD_FILE, type Build } from '../../src/migration/evidence/build.ts';
+import { BUILD_FILE, type Build } from '../../src/operations/migration/evidence/build.ts';
 import type { CondaPackage } from './conda-packages.ts';
 import { type Library, librariesIn } from './libraries.ts';
 import { type BuiltPackage, jsonText } from './packages.ts';

@@ -1,7 +1,7 @@
 /** Builds the npm packages of a commit in a copy of that commit. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { BUILD_FILE, codeDigest } from '../../src/migration/evidence/build.ts';
+import { BUILD_FILE, codeDigest } from '../../src/operations/migration/evidence/build.ts';
 import { Refusal, run } from './programs.ts';
 import { type Files, type PackedFile, readTarball } from './tarball.ts';
 

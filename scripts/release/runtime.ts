@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { opensFileAddresses } from '../../src/storage/sqlite.ts';
+import { opensFileAddresses } from '../../src/primitives/storage/sqlite.ts';
 import { type CondaPackage, condaPackages } from './conda-packages.ts';
 import { Refusal, run } from './programs.ts';
 import { sha256 } from './tarball.ts';

@@ -2,7 +2,7 @@
 import type { AdapterSpec } from '../../src/device/adapter.ts';
 import { DEVICE_ENTRY, DEVICES, HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
 import { SECRET_SOURCES } from '../../src/playbook/secret-reference.ts';
-import type { ObjectShape } from '../../src/schema/shape.ts';
+import type { ObjectShape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { type JsonSchema, objectSchema, propertySchemas } from './shape-schema.ts';
 

@@ -7,7 +7,7 @@ import { BUILT_IN_ROLES, builtInSpecs } from '../../src/device/built-in/built-in
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';
 import { CANARY, PLAYBOOK, STEP } from '../../src/playbook/shape.ts';
 import { BLOCKS } from '../../src/playbook/steps.ts';
-import type { ObjectShape } from '../../src/schema/shape.ts';
+import type { ObjectShape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
 import { type JsonSchema, objectSchema, shapeSchema } from './shape-schema.ts';
 

@@ -3,8 +3,8 @@
  * checker refuses too.
  */
 
-import { DURATION_PATTERN } from '../../src/schema/duration.ts';
-import type { Field, ObjectShape, Shape } from '../../src/schema/shape.ts';
+import { DURATION_PATTERN } from '../../src/primitives/schema/duration.ts';
+import type { Field, ObjectShape, Shape } from '../../src/primitives/schema/shape.ts';
 
 export type JsonSchema = { readonly [key: string]: unknown };
 

@@ -5,11 +5,11 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
-import { quotedPath } from '../encoding/shell-word.ts';
-import { capitalised } from '../encoding/wording.ts';
-import { ERROR_CODES, type ErrorCode } from '../errors/codes.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { packagedPlaybooks, packageVersion } from '../session/package-files.ts';
+import { packagedPlaybooks, packageVersion } from '../operations/project/package-files.ts';
+import { quotedPath } from '../primitives/encoding/shell-word.ts';
+import { capitalised } from '../primitives/encoding/wording.ts';
+import { ERROR_CODES, type ErrorCode } from '../primitives/errors/codes.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import { addLaboratoryCommands } from './laboratory-commands.ts';
 import {
   addLookCommands,
@@ -92,7 +92,7 @@ const WITHOUT_PROJECT = ['init', 'demo', 'worker', 'device-host', 'completion', 
 
 /** Points the default paths at the folder of the migration. If people type one of these paths, the others stay. */
 async function enterProject(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { findProject } = await import('../session/project/find-project.ts');
+  const { findProject } = await import('../operations/project/find-project.ts');
   const defaults = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
   const paths = ['devices', 'home', 'migration'] as const;
   const folder = findProject(defaults, { isOnlyHere: paths.some((name) => isTyped(command, name)) });
@@ -109,7 +109,7 @@ async function enterProject(shell: Shell, program: Command, command: Command): P
 
 /** Points the default paths at the folder of `--migration`. Suggested commands repeat them as if they were typed. */
 async function followMigration(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { homeOfMigration, isInWorkingFolder } = await import('../session/project/named-migration.ts');
+  const { homeOfMigration, isInWorkingFolder } = await import('../operations/project/named-migration.ts');
   const { migration, home, devices } = command.optsWithGlobals<CommonOptions & { readonly migration: string }>();
   // The command itself reports a missing file.
   if (!existsSync(migration) || isInWorkingFolder(migration)) return;
@@ -124,7 +124,7 @@ async function followMigration(shell: Shell, program: Command, command: Command)
   if (!hasDevices && !existsSync(devices) && existsSync(beside))
     program.setOptionValueWithSource('devices', beside, 'cli');
   if (found.home === home) return;
-  const { linkHome } = await import('../session/project/linked-homes.ts');
+  const { linkHome } = await import('../operations/project/linked-homes.ts');
   linkHome({ home: found.home, devices: command.optsWithGlobals<CommonOptions>().devices });
 }
 
@@ -133,9 +133,9 @@ const ABOUT_ALL_RUNS = ['overview', 'runs', 'prune'];
 
 /** Points the default state directory at the one that `--migration` has chosen in this working folder before. */
 async function followLinks(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { LINKS_FILE } = await import('../session/project/find-project.ts');
+  const { LINKS_FILE } = await import('../operations/project/find-project.ts');
   if (!existsSync(LINKS_FILE) || isTyped(command, 'home') || isTyped(command, 'migration')) return;
-  const { linkedHomes } = await import('../session/project/linked-homes.ts');
+  const { linkedHomes } = await import('../operations/project/linked-homes.ts');
   const { home, devices, folder } = command.optsWithGlobals<CommonOptions>();
   const takesRun = command.registeredArguments[0]?.name() === 'RUN';
   const subject = takesRun ? command.args[0] : undefined;

@@ -151,7 +151,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
     .action(
       execute(shell, async (_command, name: (typeof SHELLS)[number]) => {
         const { completionScript, readCommands } = await import('./commands/completion-script.ts');
-        const { packagedPlaybooks } = await import('../session/package-files.ts');
+        const { packagedPlaybooks } = await import('../operations/project/package-files.ts');
         await shell.io.stdout.write(completionScript(name, readCommands(program), packagedPlaybooks()));
         return 0;
       }),

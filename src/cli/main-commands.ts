@@ -17,7 +17,7 @@ export const execute =
   async (...passed: readonly unknown[]): Promise<void> => {
     const command = passed.at(-1) as Command;
     const { home, journal, trace } = command.optsWithGlobals<{ home: string; journal?: string; trace?: string }>();
-    const { withDatabase } = await import('../session/project/shared-database.ts');
+    const { withDatabase } = await import('../operations/project/shared-database.ts');
     const work = (): Promise<number> =>
       withDatabase(shell, { home, journal }, () => run(command, ...(passed.slice(0, -2) as unknown as Given)));
     shell.exitCode =
@@ -33,7 +33,7 @@ export const loading = <Given extends unknown[], Options>(shell: Shell, load: Lo
 /** For the commands of a migration: the processes of its devices start while the command is loaded. */
 const startingDevices = <Given extends unknown[], Options>(shell: Shell, load: Load<Given, Options>) =>
   execute(shell, async (command, ...given: Given) => {
-    const { withStartAhead } = await import('../session/devices/start-ahead.ts');
+    const { withStartAhead } = await import('../operations/devices/start-ahead.ts');
     const options = optionsOf<Options & { migration: string }>(command);
     return await withStartAhead(options, async () => (await load())(shell, ...given, options));
   });

@@ -1,8 +1,8 @@
 /** Writes a report, a list or a page into a file, and makes sure that nobody's own work is lost by that. */
 import { constants, copyFileSync, existsSync } from 'node:fs';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { readRegularFile } from '../storage/read-file.ts';
-import { freshFolder, inBlocks, writeWholeFile } from '../storage/write-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { readRegularFile } from '../primitives/storage/read-file.ts';
+import { freshFolder, inBlocks, writeWholeFile } from '../primitives/storage/write-file.ts';
 import { escapeControls } from './terminal/display-width.ts';
 import { resultLines, type Screen } from './terminal/screen.ts';
 
@@ -58,7 +58,7 @@ export async function writeOutput(path: string, lines: Lines, judge: () => Exist
 
 /** Replaces only an earlier page. */
 export async function writePage(path: string, lines: Lines): Promise<void> {
-  const { PAGE_START } = await import('../report/page.ts');
+  const { PAGE_START } = await import('../operations/report/page.ts');
   await writeOutput(path, lines, () => judgeByStart(path, PAGE_START));
 }
 

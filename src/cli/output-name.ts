@@ -1,6 +1,6 @@
 /** Compares the name that somebody gives to an output file with the format of its content. */
 import { extname } from 'node:path';
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { Shell } from './shell.ts';
 import { escapeControls } from './terminal/display-width.ts';
 

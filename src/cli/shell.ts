@@ -1,10 +1,10 @@
 /** The context that every command gets, and the options that all commands share. */
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
-import { quoted, quotedPath } from '../encoding/shell-word.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { whyNoStatement } from '../keys/statement.ts';
-import type { Caller, SessionOptions } from '../session/caller.ts';
+import type { Caller, SessionOptions } from '../operations/caller.ts';
+import { quoted, quotedPath } from '../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { whyNoStatement } from '../primitives/keys/statement.ts';
 import { escapeControls } from './terminal/display-width.ts';
 import type { Interrupts } from './terminal/interrupts.ts';
 import type { Io } from './terminal/io.ts';

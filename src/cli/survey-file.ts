@@ -1,10 +1,10 @@
 /** Writes the file of `survey --out`. People turn its CSV into their list of keys, which must never be overwritten. */
 import { existsSync, realpathSync } from 'node:fs';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { compareSurveyCsv, SURVEY_CSV_START } from '../migration/survey/survey-csv.ts';
-import { CYCLONEDX_START } from '../migration/survey/survey-cyclonedx.ts';
+import { compareSurveyCsv, SURVEY_CSV_START } from '../operations/migration/survey/survey-csv.ts';
+import { CYCLONEDX_START } from '../operations/migration/survey/survey-cyclonedx.ts';
 import type { Migration } from '../playbook/migration-file.ts';
-import { readRegularFile } from '../storage/read-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { readRegularFile } from '../primitives/storage/read-file.ts';
 import { beginsWith, type ExistingFile, judgeByStart, writeOutput } from './output-file.ts';
 import type { Screen } from './terminal/screen.ts';
 import { SURVEY_WRITERS, type SurveyFormat, type SurveyResult } from './views/survey-view.ts';
@@ -21,7 +21,7 @@ const MAX_CSV_BYTES = 64 * 1024 * 1024;
 /** Resolves as `writeOutput` does. Rejects with `file-unreadable` if the file is somebody's list of keys. */
 export async function writeSurvey(screen: Screen, result: SurveyResult, file: SurveyFile): Promise<string> {
   const { path, format, migration } = file;
-  const { PAGE_START } = await import('../report/page.ts');
+  const { PAGE_START } = await import('../operations/report/page.ts');
   const starts = { csv: SURVEY_CSV_START, html: PAGE_START, json: '{"device":', cyclonedx: CYCLONEDX_START };
   return await writeOutput(path, SURVEY_WRITERS[format](result, screen), (): ExistingFile => {
     if (isListOf(migration, path)) throw listError(`${path} is a list of the migration`);

@@ -1,8 +1,8 @@
 /** The option `--trace FILE`: opens the file, and says in it which command ran and how it ended. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { packageVersion } from '../session/package-files.ts';
-import { endTrace, startTrace, TRACE_START, trace } from '../storage/trace.ts';
+import { packageVersion } from '../operations/project/package-files.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { endTrace, startTrace, TRACE_START, trace } from '../primitives/storage/trace.ts';
 
 /** Runs a command with a trace, and returns its exit code. The arguments are left out, because inputs may be secret. */
 export async function withTrace(path: string, command: string, run: () => Promise<number>): Promise<number> {

@@ -3,8 +3,8 @@
  * process is called by their names.
  */
 
-import type { KeyClass, KeyRecord, KeyRef, Locator } from '../keys/key-record.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../keys/trial.ts';
+import type { KeyClass, KeyRecord, KeyRef, Locator } from '../primitives/keys/key-record.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../primitives/keys/trial.ts';
 import type { CreationRecord } from './action-call.ts';
 import type { OtherObject } from './other-object.ts';
 import type { SiteAnswer } from './receipts.ts';
@@ -211,7 +211,7 @@ export interface TriesRoutes {
 
 export const triesRoutes = (device: Partial<TriesRoutes>): device is TriesRoutes => device.trialPair !== undefined;
 
-/** Lets all parts of a command use one login. See src/session/devices/device-pool.ts. */
+/** Lets all parts of a command use one login. See src/operations/devices/device-pool.ts. */
 export interface StaysOpen {
   /**
    * Forgets all that was read about objects, and the state and session objects of a run, as if the device had just been

@@ -1,5 +1,5 @@
 /** The call of an action on a device, and its result. */
-import type { Locator } from '../keys/key-record.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
 
 export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
   readonly action: string;

@@ -2,7 +2,7 @@
  * Says what an action needs, returns and changes, and how it is undone. Plans, runs and documents know actions only
  * through these types.
  */
-import type { ObjectShape, ValueType } from '../schema/shape.ts';
+import type { ObjectShape, ValueType } from '../primitives/schema/shape.ts';
 import type { Outputs } from './action-call.ts';
 
 /**

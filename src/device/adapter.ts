@@ -12,11 +12,11 @@
  * process of their own.
  */
 
-import type { Difference } from '../keys/differences.ts';
-import type { EcbSample, Fingerprint, FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../keys/key-record.ts';
-import type { Secret } from '../keys/secret.ts';
-import type { ObjectShape, ValueType } from '../schema/shape.ts';
+import type { Difference } from '../primitives/keys/differences.ts';
+import type { EcbSample, Fingerprint, FingerprintMethod } from '../primitives/keys/fingerprint.ts';
+import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../primitives/keys/key-record.ts';
+import type { Secret } from '../primitives/keys/secret.ts';
+import type { ObjectShape, ValueType } from '../primitives/schema/shape.ts';
 import type { Abilities } from './abilities.ts';
 import type { ActionCall, ActionResult, Expectation, Outputs, Violation } from './action-call.ts';
 import type { ActionSpec } from './action-spec.ts';

@@ -1,12 +1,16 @@
 /** Reads certificates from files, in PEM, DER or PKCS#7, as certificate authorities send them. */
 import { hash, X509Certificate } from 'node:crypto';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { certificateFields } from '../formats/certificates/certificate-fields.ts';
-import { type RequestInfo, readRequestInfo, verifiedRequestInfo } from '../formats/certificates/certificate-request.ts';
-import { type CertificateRole, certificateRole } from '../formats/certificates/certificate-role.ts';
-import { whyInvalid } from '../formats/certificates/chain.ts';
-import { certificatesOfPkcs7 } from '../formats/certificates/pkcs7.ts';
-import { pemFrom, readRegularFile } from '../storage/read-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { certificateFields } from '../primitives/formats/certificates/certificate-fields.ts';
+import {
+  type RequestInfo,
+  readRequestInfo,
+  verifiedRequestInfo,
+} from '../primitives/formats/certificates/certificate-request.ts';
+import { type CertificateRole, certificateRole } from '../primitives/formats/certificates/certificate-role.ts';
+import { whyInvalid } from '../primitives/formats/certificates/chain.ts';
+import { certificatesOfPkcs7 } from '../primitives/formats/certificates/pkcs7.ts';
+import { pemFrom, readRegularFile } from '../primitives/storage/read-file.ts';
 
 /** Throws `file-unreadable` if the file has no certificate. */
 export function certificatesIn(file: string): X509Certificate[] {
@@ -59,7 +63,12 @@ export const byAge = (a: X509Certificate, b: X509Certificate): number =>
   Date.parse(b.validFrom) - Date.parse(a.validFrom) ||
   Date.parse(b.validTo) - Date.parse(a.validTo);
 
-export { OMITTABLE, omissionProblem, omitParts, omittedNames } from '../formats/certificates/omitted-parts.ts';
+export {
+  OMITTABLE,
+  omissionProblem,
+  omitParts,
+  omittedNames,
+} from '../primitives/formats/certificates/omitted-parts.ts';
 export type { RequestInfo };
 
 /** Returns the content of a CSR, or null if the file cannot be read, is no CSR, or was edited. */

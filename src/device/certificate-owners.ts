@@ -3,8 +3,8 @@
  * Ids prove nothing, because programs give one id to several keys, or another id to the certificate.
  */
 import { hash } from 'node:crypto';
-import { contentOf, elementsOf } from '../encoding/der.ts';
-import { addTo } from '../lists-by-key.ts';
+import { contentOf, elementsOf } from '../primitives/encoding/der.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
 
 /** Id and label are hex. */
 export interface Named {

@@ -1,5 +1,5 @@
 /** Decides whether certificates fit on a device. The previews of adapters and the plan share this rule. */
-import { quantity } from '../encoding/quantities.ts';
+import { quantity } from '../primitives/encoding/quantities.ts';
 import type { Finding } from './adapter.ts';
 
 /** The end of a reason with the cause `lost-certificates`. */

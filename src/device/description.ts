@@ -1,7 +1,7 @@
 /** Describes an open device: what it is, and what it can do. */
-import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
-import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyType } from '../keys/key-record.ts';
+import type { DataCipherName } from '../primitives/formats/encrypted-data/data-cipher.ts';
+import type { FingerprintMethod } from '../primitives/keys/fingerprint.ts';
+import type { KeyType } from '../primitives/keys/key-record.ts';
 
 export type Trust = 'simulated' | 'software' | 'hardware';
 
@@ -38,7 +38,7 @@ export interface Capabilities {
   readonly unwrap: readonly string[];
   /**
    * Mechanisms that only a trial can show to work: those that the device lists but could not prove alone, and the
-   * fallbacks of src/keys/wrap-mechanism.ts whose parts it has.
+   * fallbacks of src/primitives/keys/wrap-mechanism.ts whose parts it has.
    */
   readonly fallbacks?: Readonly<Record<'wrap' | 'unwrap', readonly string[]>>;
   readonly generate: readonly KeyType[];

@@ -2,7 +2,7 @@
  * Works on many keys at the same time, so that the calls to a device in the network overlap. No work is still running
  * when a function of this file rejects.
  */
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { BoundDevice, Device } from './adapter.ts';
 
 /** While one slow item holds up the results, this many times `limit` items may finish behind it. */

@@ -1,5 +1,5 @@
 /** Describes an object of a device that is no key, such as a certificate. */
-import type { ObjectClass } from '../keys/key-record.ts';
+import type { ObjectClass } from '../primitives/keys/key-record.ts';
 import type { CertificateBond } from './certificate-owners.ts';
 
 /** An object of a device that is neither a secret key nor a half of a key pair. */

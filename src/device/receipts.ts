@@ -1,8 +1,8 @@
 /** Declares what travels back from the receiving site of a handover: an examined copy, or a "no". */
-import { dayOf } from '../encoding/quantities.ts';
-import type { Fingerprint } from '../keys/fingerprint.ts';
-import type { KeyRef, Usage } from '../keys/key-record.ts';
-import type { Restrictions } from '../keys/restrictions.ts';
+import { dayOf } from '../primitives/encoding/quantities.ts';
+import type { Fingerprint } from '../primitives/keys/fingerprint.ts';
+import type { KeyRef, Usage } from '../primitives/keys/key-record.ts';
+import type { Restrictions } from '../primitives/keys/restrictions.ts';
 import type { DeviceConventions } from './conventions.ts';
 import { recordedConventions } from './migration-abilities.ts';
 

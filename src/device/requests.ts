@@ -1,6 +1,6 @@
 /** The requests for the optional abilities of a device that encrypt data or generate sample keys. */
-import type { DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
-import type { KeyRef } from '../keys/key-record.ts';
+import type { DataCipherName } from '../primitives/formats/encrypted-data/data-cipher.ts';
+import type { KeyRef } from '../primitives/keys/key-record.ts';
 
 export interface CryptRequest {
   readonly key: KeyRef;

@@ -3,9 +3,9 @@
  * counts only those.
  */
 import { X509Certificate } from 'node:crypto';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { certificateFields } from '../formats/certificates/certificate-fields.ts';
-import { readRequestInfo } from '../formats/certificates/certificate-request.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { certificateFields } from '../primitives/formats/certificates/certificate-fields.ts';
+import { readRequestInfo } from '../primitives/formats/certificates/certificate-request.ts';
 import {
   type Certificate,
   type Certificates,
@@ -13,14 +13,14 @@ import {
   nameIn,
   newest,
   ownCertificates,
-} from '../formats/certificates/certificates.ts';
-import { chainEnds, isRoot, isSignedBy, issuersOf, whyInvalid } from '../formats/certificates/chain.ts';
-import { changesIn, type Expected } from '../formats/certificates/compare-certificate.ts';
-import { type Comparable, distinguishedName } from '../formats/certificates/names.ts';
-import { omitParts } from '../formats/certificates/omitted-parts.ts';
-import type { CertificateChange } from '../keys/certificate-changes.ts';
-import type { KeyRef } from '../keys/key-record.ts';
-import { spkiSha256 } from '../keys/public-key.ts';
+} from '../primitives/formats/certificates/certificates.ts';
+import { chainEnds, isRoot, isSignedBy, issuersOf, whyInvalid } from '../primitives/formats/certificates/chain.ts';
+import { changesIn, type Expected } from '../primitives/formats/certificates/compare-certificate.ts';
+import { type Comparable, distinguishedName } from '../primitives/formats/certificates/names.ts';
+import { omitParts } from '../primitives/formats/certificates/omitted-parts.ts';
+import type { CertificateChange } from '../primitives/keys/certificate-changes.ts';
+import type { KeyRef } from '../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../primitives/keys/public-key.ts';
 import type { BoundDevice } from './adapter.ts';
 import { byAge, hasExpired } from './certificate-files.ts';
 

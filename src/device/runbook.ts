@@ -3,7 +3,7 @@
  * ends, and which lines a person types to carry out an action. It writes plain text from a plan. No device is open, and
  * no secret is available. The adapter does not decide on the order or the layout of a runbook.
  */
-import type { KeyAttributes, KeyClass, KeyType } from '../keys/key-record.ts';
+import type { KeyAttributes, KeyClass, KeyType } from '../primitives/keys/key-record.ts';
 
 /** A key in a runbook. It may not exist yet, so it may have no check value. */
 export interface RunbookKey {

@@ -1,6 +1,6 @@
 /**
  * Serial numbers that do not identify a device. Equal numbers mean one device, because a key must never count as its
- * own copy. Only src/session/devices/equal-serials.ts proves that there are two, and then gives each number a tag.
+ * own copy. Only src/operations/devices/equal-serials.ts proves that there are two, and then gives each number a tag.
  */
 
 /** NSS, tpm2-pkcs11 and Google's kmsp11 show this number for every token. */

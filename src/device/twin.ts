@@ -2,8 +2,8 @@
  * The port between rehearsals and devices. An adapter reads what a device holds besides keys. A simulator uses this to
  * look like the device: it becomes the twin of the device. Nothing here is key material of a real device.
  */
-import type { Certificate } from '../formats/certificates/certificates.ts';
-import type { KeyClass, KeyRecord } from '../keys/key-record.ts';
+import type { Certificate } from '../primitives/formats/certificates/certificates.ts';
+import type { KeyClass, KeyRecord } from '../primitives/keys/key-record.ts';
 import type { DeviceDescription } from './description.ts';
 
 /**

@@ -1,11 +1,11 @@
 /** Finds the rows that people have added only to the new manifest, because their files need keys too. */
 
 import type { FileStates, LateWrites, ManifestRows } from '../device/built-in/file-states.ts';
-import type { Locator } from '../keys/key-record.ts';
-import { formsOfAllNames } from '../keys/renames.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
-import { addTo } from '../lists-by-key.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import { formsOfAllNames } from '../primitives/keys/renames.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
 
 export interface NewManifest {
   /** The path of the manifest from which the cut-over has written this one. */

@@ -1,7 +1,7 @@
 /** Says how to give up a key in AWS KMS that has a wrong property which can never change. */
-import { hashInWords, isKmsHash } from '../keys/hmac-hash.ts';
-import type { Locator } from '../keys/key-record.ts';
-import { switchingRuns, wayToSwitchOn } from '../ledger/way-back.ts';
+import { hashInWords, isKmsHash } from '../primitives/keys/hmac-hash.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import { switchingRuns, wayToSwitchOn } from '../records/ledger/way-back.ts';
 import type { OldKey } from './old-key.ts';
 
 type Kind = 'copy' | 'successor';

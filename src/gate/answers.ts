@@ -1,6 +1,6 @@
 /** A need gives one of three answers. There is no default, and an error is thrown and is no answer. */
-import type { Finding } from '../ledger/findings.ts';
-import { DATA_REASONS, type KeyCause } from '../plan-model/causes.ts';
+import type { Finding } from '../records/ledger/findings.ts';
+import { DATA_REASONS, type KeyCause } from '../records/plans/causes.ts';
 import type { Proof } from './what-stays.ts';
 
 /** The only causes for which a need does not apply. Each text is a sentence about the object. */

@@ -1,8 +1,9 @@
 /** Reads the object of a question and looks for its substitute, so that all needs speak about the same things. */
-import { type KeyRecord, type Locator, labelHex } from '../keys/key-record.ts';
-import type { Decision } from '../ledger/entry.ts';
-import { FINDINGS } from '../ledger/findings.ts';
-import { materialOf, readIfThere, refOn } from '../proof/material.ts';
+
+import { materialOf, readIfThere, refOn } from '../device/proof/material.ts';
+import { type KeyRecord, type Locator, labelHex } from '../primitives/keys/key-record.ts';
+import type { Decision } from '../records/ledger/entry.ts';
+import { FINDINGS } from '../records/ledger/findings.ts';
 import type { GateContext } from './context.ts';
 import { describe } from './copy/describe.ts';
 import type { CopyDescription } from './copy/description.ts';

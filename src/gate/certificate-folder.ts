@@ -18,6 +18,7 @@ import {
   roleOf,
 } from '../device/certificate-files.ts';
 import { conventionsOf } from '../device/conventions.ts';
+import { refOn } from '../device/proof/material.ts';
 import {
   type Certificates,
   certificatesOfKey,
@@ -31,15 +32,14 @@ import {
   recordedRequest,
   withIssuers,
 } from '../device/returned-certificates.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { allowedChanges, type CertificateChange, isAllowedChange } from '../keys/certificate-changes.ts';
-import type { Locator } from '../keys/key-record.ts';
-import { spkiSha256 } from '../keys/public-key.ts';
-import type { Choices } from '../ledger/current-migration.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import { addTo } from '../lists-by-key.ts';
-import { refOn } from '../proof/material.ts';
-import { statIfThere } from '../storage/read-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { allowedChanges, type CertificateChange, isAllowedChange } from '../primitives/keys/certificate-changes.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../primitives/keys/public-key.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
+import { statIfThere } from '../primitives/storage/read-file.ts';
+import type { Choices } from '../records/ledger/current-migration.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 interface CertificateFile {

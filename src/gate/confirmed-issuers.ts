@@ -1,8 +1,8 @@
 /** The issuers of a handed-over key stand alone once that key is destroyed. Its receipt still speaks for them. */
 import type { BoundDevice } from '../device/adapter.ts';
+import { refOn } from '../device/proof/material.ts';
 import { whyStale } from '../device/receipts.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { refOn } from '../proof/material.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 
 /**
  * Maps the digest of each certificate in the receipt of a destroyed key to null if that receipt counts, and otherwise

@@ -1,6 +1,6 @@
 /** The devices, files and records that one command has open, with the lists that it reads only once. */
 import type { BoundDevice } from '../device/adapter.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import type { CertificateFolder } from './certificate-folder.ts';
 import { DeviceIndex } from './device-index.ts';
 import type { FileContext } from './file-context.ts';

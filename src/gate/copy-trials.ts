@@ -1,9 +1,9 @@
 /** Tries whether a copy of an old key reads the form of a listed file. */
 
 import type { FileForm } from '../device/built-in/described-files.ts';
-import { type DataCipherName, GCM_TAG_BYTES } from '../formats/encrypted-data/data-cipher.ts';
-import { type KeyType, usesIn } from '../keys/key-record.ts';
-import { WRAP_MECHANISMS } from '../keys/wrap-mechanism.ts';
+import { type DataCipherName, GCM_TAG_BYTES } from '../primitives/formats/encrypted-data/data-cipher.ts';
+import { type KeyType, usesIn } from '../primitives/keys/key-record.ts';
+import { WRAP_MECHANISMS } from '../primitives/keys/wrap-mechanism.ts';
 import type { Copy } from './find-substitute.ts';
 import type { Samples } from './samples.ts';
 

@@ -6,15 +6,15 @@
 import { hash } from 'node:crypto';
 import { type BoundDevice, isKind, notYet, type OtherObject } from '../device/adapter.ts';
 import { ObjectsOfKeys } from '../device/certificate-owners.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { compactLocator, sharedText } from '../keys/compact-record.ts';
-import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import type { Versioned } from '../keys/key-name.ts';
-import type { Locator } from '../keys/key-record.ts';
-import { spkiSha256 } from '../keys/public-key.ts';
-import { formsOfAllNames } from '../keys/renames.ts';
-import { addTo, groupBy } from '../lists-by-key.ts';
-import { hasCode, type Material, onCode, refOn, saltBytes } from '../proof/material.ts';
+import { hasCode, type Material, onCode, refOn, saltBytes } from '../device/proof/material.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { compactLocator, sharedText } from '../primitives/keys/compact-record.ts';
+import type { FingerprintMethod } from '../primitives/keys/fingerprint.ts';
+import type { Versioned } from '../primitives/keys/key-name.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../primitives/keys/public-key.ts';
+import { formsOfAllNames } from '../primitives/keys/renames.ts';
+import { addTo, groupBy } from '../primitives/lists-by-key.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
 

@@ -5,12 +5,12 @@
 import { hash } from 'node:crypto';
 import { type BoundDevice, isKind, notYet } from '../device/adapter.ts';
 import { conventionsOf, RSA_PADDINGS } from '../device/conventions.ts';
+import { onCode, refOn, saltBytes } from '../device/proof/material.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
 import { certificatesOfKey, hasPublicKey, withIssuers } from '../device/returned-certificates.ts';
-import { fingerprintOf } from '../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, usesIn } from '../keys/key-record.ts';
-import { kmsUsageOf } from '../keys/kms-usage.ts';
-import { onCode, refOn, saltBytes } from '../proof/material.ts';
+import { fingerprintOf } from '../primitives/keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, usesIn } from '../primitives/keys/key-record.ts';
+import { kmsUsageOf } from '../primitives/keys/kms-usage.ts';
 import type { GateContext } from './context.ts';
 import { valueIn } from './copy/description.ts';
 import { nameOn } from './copy/on-device.ts';

@@ -3,10 +3,10 @@
 import { isKind } from '../device/adapter.ts';
 import { undoByHand } from '../device/built-in/file-record.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
-import type { Locator } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
-import { rollbacksOf } from '../ledger/way-back.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
+import { rollbacksOf } from '../records/ledger/way-back.ts';
 import type { CopyTrials, Trial } from './copy-trials.ts';
 import type { FileContext } from './file-context.ts';
 

@@ -1,7 +1,7 @@
 /** Holds the devices and records with which the gate judges listed files. */
 import type { BoundDevice } from '../device/adapter.ts';
 import type { FileStates } from '../device/built-in/file-states.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 
 export interface FileContext {
   readonly ledger: Ledger;

@@ -2,8 +2,8 @@
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../device/built-in/file-record.ts';
 import type { FileHistory } from '../device/built-in/file-states.ts';
-import type { Locator } from '../keys/key-record.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
 import { adviceFor, adviceForResult, lateWrite, wayToOldFile, whyMissing } from './file-advice.ts';
 import type { OwnedContext } from './file-context.ts';
 import { isMissing } from './unconverted-files.ts';

@@ -12,12 +12,12 @@ import {
 } from '../device/built-in/file-record.ts';
 import type { FileStates, OpenDevices } from '../device/built-in/file-states.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
-import { orNull } from '../errors/or-error.ts';
-import { labelWithoutVersion } from '../keys/key-name.ts';
-import { type Locator, locatorName } from '../keys/key-record.ts';
-import { type Ledger, manifestsIn } from '../ledger/ledger.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
-import { addTo } from '../lists-by-key.ts';
+import { orNull } from '../primitives/errors/or-error.ts';
+import { labelWithoutVersion } from '../primitives/keys/key-name.ts';
+import { type Locator, locatorName } from '../primitives/keys/key-record.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
+import { type Ledger, manifestsIn } from '../records/ledger/ledger.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
 
 interface RecordedKey {
   readonly encryption: Encryption;

@@ -6,14 +6,7 @@
 
 import { carriesKeys } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import { whyStale } from '../device/receipts.ts';
-import { sameFingerprint } from '../keys/fingerprint.ts';
-import { neededUses } from '../keys/idle-uses.ts';
-import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
-import { UNSPENT_USES } from '../keys/restrictions.ts';
-import type { Arrival } from '../ledger/facts.ts';
-import { FINDINGS, type Finding } from '../ledger/findings.ts';
-import type { KeyComparison } from '../proof/evidence.ts';
+import type { KeyComparison } from '../device/proof/evidence.ts';
 import {
   hasCode,
   hasMaterial,
@@ -23,8 +16,15 @@ import {
   provesMaterial,
   readIfThere,
   refOn,
-} from '../proof/material.ts';
-import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../proof/own-public-key.ts';
+} from '../device/proof/material.ts';
+import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../device/proof/own-public-key.ts';
+import { whyStale } from '../device/receipts.ts';
+import { sameFingerprint } from '../primitives/keys/fingerprint.ts';
+import { neededUses } from '../primitives/keys/idle-uses.ts';
+import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
+import { UNSPENT_USES } from '../primitives/keys/restrictions.ts';
+import type { Arrival } from '../records/ledger/facts.ts';
+import { FINDINGS, type Finding } from '../records/ledger/findings.ts';
 import type { CopyState } from './copy/description.ts';
 import { InReceipt } from './copy/in-receipt.ts';
 import { StateOnDevice } from './copy/state-on-device.ts';

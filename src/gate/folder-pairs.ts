@@ -5,11 +5,11 @@
 import type { FolderFacts } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { inOrder, keysAtOnce } from '../device/in-parallel.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { FINGERPRINT_METHODS, sameFingerprint } from '../keys/fingerprint.ts';
-import { type KeyRecord, type Locator, locatorName, readable, shownName } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { refOn, saltBytes } from '../proof/material.ts';
+import { refOn, saltBytes } from '../device/proof/material.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../primitives/keys/fingerprint.ts';
+import { type KeyRecord, type Locator, locatorName, readable, shownName } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 
 /** Calls `look` for every folder of the devices file. Returns the name and the error of each unreadable folder. */
 export type OpenFolders = (

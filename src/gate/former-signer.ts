@@ -4,10 +4,10 @@
  */
 
 import { conventionsOf } from '../device/conventions.ts';
-import { usesIn } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { isSigner } from '../ledger/trust-rule.ts';
-import { onCode, readIfThere, refOn } from '../proof/material.ts';
+import { onCode, readIfThere, refOn } from '../device/proof/material.ts';
+import { usesIn } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { isSigner } from '../records/ledger/trust-rule.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 import type { OldKey } from './old-key.ts';

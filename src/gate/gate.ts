@@ -17,10 +17,10 @@
  */
 
 import type { ExaminedCopy } from '../device/receipts.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { formsOfName } from '../keys/key-name.ts';
-import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { formsOfName } from '../primitives/keys/key-name.ts';
+import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import { type Answer, open } from './answers.ts';
 import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
 import { GateContext, type GateOptions } from './context.ts';

@@ -1,8 +1,8 @@
 /** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
-import { quantity } from '../encoding/quantities.ts';
-import { compareNames } from '../encoding/wording.ts';
-import type { Decision } from '../ledger/entry.ts';
-import type { Grounds, RenamedKeys, TakenUses } from '../ledger/records.ts';
+import { quantity } from '../primitives/encoding/quantities.ts';
+import { compareNames } from '../primitives/encoding/wording.ts';
+import type { Decision } from '../records/ledger/entry.ts';
+import type { Grounds, RenamedKeys, TakenUses } from '../records/ledger/records.ts';
 import type { Met } from './answers.ts';
 import type { Answers } from './verdict.ts';
 import type { ProofKind } from './what-stays.ts';

@@ -1,6 +1,6 @@
 /** Lists the ids of the keys that have each label on a device. A key without a label is listed under its id. */
-import { onlyCopy } from '../keys/compact-record.ts';
-import type { KeyClass, Locator } from '../keys/key-record.ts';
+import { onlyCopy } from '../primitives/keys/compact-record.ts';
+import type { KeyClass, Locator } from '../primitives/keys/key-record.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 type Name = Pick<Locator, 'class' | 'label' | 'id'>;

@@ -3,11 +3,11 @@
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import type { FileHistory, ManifestRows } from '../device/built-in/file-states.ts';
 import { inOrder } from '../device/in-parallel.ts';
-import { formsOfKey, formsOfName } from '../keys/key-name.ts';
-import { canReadData, type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
-import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
+import { formsOfKey, formsOfName } from '../primitives/keys/key-name.ts';
+import { canReadData, type KeyRecord, type Locator, locatorName } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
+import { rollbacksOf, switchingRuns } from '../records/ledger/way-back.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';

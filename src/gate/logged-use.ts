@@ -2,8 +2,8 @@
  * Asks the audit log of a device about a key, from the first step 2 on that device. A logged use stays open until the
  * gate has reported it, and a person has then written a new statement. Repeating a command therefore settles nothing.
  */
-import type { LoggedStatement, UnusedStatement } from '../ledger/facts.ts';
-import { type RecordedUse, type UsageRecord, usesSinceStep2 } from '../ledger/usage-record.ts';
+import type { LoggedStatement, UnusedStatement } from '../records/ledger/facts.ts';
+import { type RecordedUse, type UsageRecord, usesSinceStep2 } from '../records/ledger/usage-record.ts';
 import { type Answer, met, type Open, open } from './answers.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 

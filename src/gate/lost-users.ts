@@ -1,7 +1,7 @@
 /** An application that logs in as a user of its own can use only the keys that are shared with that user. */
 import { conventionsOf } from '../device/conventions.ts';
-import { userLoss } from '../keys/allowed-losses.ts';
-import { refOn } from '../proof/material.ts';
+import { refOn } from '../device/proof/material.ts';
+import { userLoss } from '../primitives/keys/allowed-losses.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 import { WITH_SHARING } from './copy/state-on-device.ts';
 import type { OldKey } from './old-key.ts';

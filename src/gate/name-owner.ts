@@ -3,11 +3,11 @@
  * one old key does not serve the applications of another one.
  */
 import { conventionsOf } from '../device/conventions.ts';
-import { type Locator, labelText, locatorName, renamed } from '../keys/key-record.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { addTo } from '../lists-by-key.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { type Locator, labelText, locatorName, renamed } from '../primitives/keys/key-record.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { namedKey } from '../records/plans/key-list.ts';
 import type { GateContext } from './context.ts';
 import { type CopyDescription, type Name, valueIn } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';

@@ -1,7 +1,8 @@
 /** Says why a key must not get a new successor. */
-import type { KeyRecord } from '../keys/key-record.ts';
-import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
-import { materialOf, oldKeyHas } from '../proof/material.ts';
+
+import { materialOf, oldKeyHas } from '../device/proof/material.ts';
+import type { KeyRecord } from '../primitives/keys/key-record.ts';
+import { rollbacksOf, switchingRuns } from '../records/ledger/way-back.ts';
 import type { GateContext } from './context.ts';
 import { whyLost } from './find-substitute.ts';
 import { isRotatedAway } from './rotated-successor.ts';

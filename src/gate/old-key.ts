@@ -1,11 +1,11 @@
 /** An old key that the gate judges, with its entry in the ledger. */
 import type { BoundDevice } from '../device/adapter.ts';
-import { type Locator, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { PendingComparison } from '../proof/evidence.ts';
-import { KnownKey } from '../proof/known-key.ts';
-import { needsChallenge, refOn } from '../proof/material.ts';
-import { prove } from '../proof/prove.ts';
+import type { PendingComparison } from '../device/proof/evidence.ts';
+import { KnownKey } from '../device/proof/known-key.ts';
+import { needsChallenge, refOn } from '../device/proof/material.ts';
+import { prove } from '../device/proof/prove.ts';
+import { type Locator, USAGE_ATTRIBUTES, type Usage } from '../primitives/keys/key-record.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
 
 export class OldKey extends KnownKey<KeyEntry> {
   /** The uses that applications may rely on: those that the key has now, and those that it has ever had. */

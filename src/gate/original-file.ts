@@ -2,10 +2,10 @@
 import { dirname } from 'node:path';
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import type { ReencryptionRecord } from '../device/built-in/file-record.ts';
-import { usesIn } from '../keys/key-record.ts';
-import { switchingRuns, wayToSwitchOn } from '../ledger/way-back.ts';
-import { readIfThere, refOn } from '../proof/material.ts';
-import { statIfThere } from '../storage/read-file.ts';
+import { readIfThere, refOn } from '../device/proof/material.ts';
+import { usesIn } from '../primitives/keys/key-record.ts';
+import { statIfThere } from '../primitives/storage/read-file.ts';
+import { switchingRuns, wayToSwitchOn } from '../records/ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from './answers.ts';
 import type { FileAtRisk } from './at-risk.ts';
 import { OldKey } from './old-key.ts';

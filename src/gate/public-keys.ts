@@ -2,12 +2,13 @@
  * Lists the public objects of a PKCS#11 device by their material. Its applications verify, encrypt and wrap with such
  * an object, so a pair that had one needs it beside its copy or successor too.
  */
-import { onlyCopy } from '../keys/compact-record.ts';
-import { idleUses } from '../keys/idle-uses.ts';
-import { type KeyRecord, type Locator, type Usage, usesIn } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { switchingRuns } from '../ledger/way-back.ts';
-import { saltBytes } from '../proof/material.ts';
+
+import { saltBytes } from '../device/proof/material.ts';
+import { onlyCopy } from '../primitives/keys/compact-record.ts';
+import { idleUses } from '../primitives/keys/idle-uses.ts';
+import { type KeyRecord, type Locator, type Usage, usesIn } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { switchingRuns } from '../records/ledger/way-back.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { PUBLIC_USES } from './weakness.ts';

@@ -1,6 +1,6 @@
 /** Every question to the gate is the same: what is lost if this goes? "This" is a use, a key, a copy or a file. */
-import type { KeyRecord, KeyRef, Locator, Usage } from '../keys/key-record.ts';
-import type { Consent } from '../ledger/current-migration.ts';
+import type { KeyRecord, KeyRef, Locator, Usage } from '../primitives/keys/key-record.ts';
+import type { Consent } from '../records/ledger/current-migration.ts';
 import type { FreshArrival } from './find-substitute.ts';
 
 export interface KeyQuestion extends Consent {

@@ -1,13 +1,13 @@
 /** Finds the successors and copies that have a new name, or whose device has a new serial number. */
 import type { BoundDevice } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRecord, type Locator, locatorName } from '../keys/key-record.ts';
-import { recogniseKey } from '../keys/recognise-key.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Arrival } from '../ledger/facts.ts';
-import type { FoundRename, Ledger } from '../ledger/ledger.ts';
-import { type Material, materialOf, provesMaterial, readIfThere, refOn, saltBytes } from '../proof/material.ts';
+import { type Material, materialOf, provesMaterial, readIfThere, refOn, saltBytes } from '../device/proof/material.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { type KeyRecord, type Locator, locatorName } from '../primitives/keys/key-record.ts';
+import { recogniseKey } from '../primitives/keys/recognise-key.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Arrival } from '../records/ledger/facts.ts';
+import type { FoundRename, Ledger } from '../records/ledger/ledger.ts';
 import { DeviceIndex } from './device-index.ts';
 
 /** A failure with one key proves nothing. The question about that key meets the failure again, and reports it. */

@@ -4,13 +4,13 @@
  */
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { type KeyRecord, keyKind, type Locator, locatorName, usesIn } from '../keys/key-record.ts';
-import { type KeySigns, type Recognition, recogniseKey } from '../keys/recognise-key.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { addTo, groupBy } from '../lists-by-key.ts';
-import { hasMaterial, type Material, materialOf, provesMaterial, refOn, saltBytes } from '../proof/material.ts';
-import { prove } from '../proof/prove.ts';
+import { hasMaterial, type Material, materialOf, provesMaterial, refOn, saltBytes } from '../device/proof/material.ts';
+import { prove } from '../device/proof/prove.ts';
+import { type KeyRecord, keyKind, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
+import { type KeySigns, type Recognition, recogniseKey } from '../primitives/keys/recognise-key.ts';
+import { addTo, groupBy } from '../primitives/lists-by-key.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import { fingerprintNow, nullForKey, renamedArrivals } from './renamed-arrivals.ts';
 
 export interface KeyReading {

@@ -3,10 +3,10 @@
  * recorded one except its name, so a person has to adopt it. But nothing is lost, and no backup is needed.
  */
 
-import { quoted } from '../encoding/shell-word.ts';
-import { labelWithoutVersion } from '../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelHex } from '../keys/key-record.ts';
-import { readIfThere, refOn } from '../proof/material.ts';
+import { readIfThere, refOn } from '../device/proof/material.ts';
+import { quoted } from '../primitives/encoding/shell-word.ts';
+import { labelWithoutVersion } from '../primitives/keys/key-name.ts';
+import { type KeyRecord, type Locator, labelHex } from '../primitives/keys/key-record.ts';
 import type { DeviceIndex } from './device-index.ts';
 import type { OldKey } from './old-key.ts';
 

@@ -6,10 +6,10 @@ import { createPublicKey, randomBytes } from 'node:crypto';
 import type { KekFacts, SampleRequest, SampleResult, ShownPaddings } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf, RSA_PADDINGS } from '../device/conventions.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { KeyRecord, Usage } from '../keys/key-record.ts';
-import { wrapUnderRsa } from '../keys/test-key.ts';
-import { refOn } from '../proof/material.ts';
+import { refOn } from '../device/proof/material.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, Usage } from '../primitives/keys/key-record.ts';
+import { wrapUnderRsa } from '../primitives/keys/test-key.ts';
 
 export interface TriedKey {
   readonly holder: BoundDevice;

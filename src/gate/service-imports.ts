@@ -4,8 +4,8 @@
  */
 
 import { conventionsOf } from '../device/conventions.ts';
-import { FINDINGS } from '../ledger/findings.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { FINDINGS } from '../records/ledger/findings.ts';
+import { namedKey } from '../records/plans/key-list.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { type Copy, copiesOf, findSubstitute, type SubstituteSearch } from './find-substitute.ts';

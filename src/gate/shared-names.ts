@@ -5,11 +5,11 @@
  */
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
-import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
-import type { Locator } from '../keys/key-record.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { hasMaterial, materialOf, refOn } from '../proof/material.ts';
+import { hasMaterial, materialOf, refOn } from '../device/proof/material.ts';
+import { FINGERPRINT_METHODS } from '../primitives/keys/fingerprint.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { allLabelsOn, publicLabelsOn, repeatedLabelsOn } from './label-lists.ts';

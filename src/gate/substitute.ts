@@ -2,8 +2,8 @@
 
 import { conventionsOf } from '../device/conventions.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
-import type { KeyRecord, KeyRef, Locator, Usage } from '../keys/key-record.ts';
-import type { Finding } from '../ledger/findings.ts';
+import type { KeyRecord, KeyRef, Locator, Usage } from '../primitives/keys/key-record.ts';
+import type { Finding } from '../records/ledger/findings.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 /** Says how the gate knows that a key is the copy or successor. Only `seen` needs no record. */

@@ -1,5 +1,5 @@
 /** Finds out which certificates of a successor answer the certificates of its old key. */
-import type { Locator } from '../keys/key-record.ts';
+import type { Locator } from '../primitives/keys/key-record.ts';
 import type { Answered, CertificateFolder, Judged } from './certificate-folder.ts';
 import type { GateContext } from './context.ts';
 import type { CountedDemand } from './copy/description.ts';

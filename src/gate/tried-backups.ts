@@ -1,12 +1,12 @@
 /** Finds a backup that another HSM has tried, and that has the file of a key now. */
 import type { BoundDevice } from '../device/adapter.ts';
+import { hasMaterial, saltBytes } from '../device/proof/material.ts';
 import { withoutTag } from '../device/serial-numbers.ts';
-import { FINGERPRINT_METHODS } from '../keys/fingerprint.ts';
-import { locatorName } from '../keys/key-record.ts';
-import type { Arrival } from '../ledger/facts.ts';
-import type { Folder } from '../ledger/folders.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { hasMaterial, saltBytes } from '../proof/material.ts';
+import { FINGERPRINT_METHODS } from '../primitives/keys/fingerprint.ts';
+import { locatorName } from '../primitives/keys/key-record.ts';
+import type { Arrival } from '../records/ledger/facts.ts';
+import type { Folder } from '../records/ledger/folders.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import type { OpenFolders } from './folder-pairs.ts';
 import type { OldKey } from './old-key.ts';
 import type { Substitute } from './substitute.ts';

@@ -1,6 +1,6 @@
 /** The application uses the key that the list names, so no other successor takes the place of the old key. */
-import { formsOfName, hasName } from '../keys/key-name.ts';
-import { namedKey } from '../plan-model/key-list.ts';
+import { formsOfName, hasName } from '../primitives/keys/key-name.ts';
+import { namedKey } from '../records/plans/key-list.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 
 export async function whyUnadopted({ context, old, substitute }: KeyAtRisk): Promise<string | null> {

@@ -5,11 +5,11 @@
 
 import type { BoundDevice } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { quantity } from '../encoding/quantities.ts';
-import { firstNames } from '../encoding/wording.ts';
-import { shownName } from '../keys/key-record.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
+import { quantity } from '../primitives/encoding/quantities.ts';
+import { firstNames } from '../primitives/encoding/wording.ts';
+import { shownName } from '../primitives/keys/key-record.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
 import { CertificateFolder } from './certificate-folder.ts';
 import { DeviceIndex } from './device-index.ts';
 

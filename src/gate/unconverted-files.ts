@@ -1,9 +1,9 @@
 /** Finds the listed files of a device that no key has decrypted yet. Only their rows say which key they are under. */
 import { FINISHED, type FileReading } from '../device/built-in/file-record.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { ListedFile } from '../ledger/listed-files.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import type { ListedFile } from '../records/ledger/listed-files.ts';
 import type { OwnedContext } from './file-context.ts';
 
 export interface UnconvertedFile {

@@ -1,6 +1,6 @@
 /** Sums up the answers of the needs as the one finding that plans, runs and checks report. */
 
-import { FINDINGS } from '../ledger/findings.ts';
+import { FINDINGS } from '../records/ledger/findings.ts';
 import type { Answer, Open } from './answers.ts';
 import type { KeyAtRisk, ObjectAtRisk } from './at-risk.ts';
 import type { NeedName } from './needs.ts';

@@ -4,12 +4,12 @@
  */
 
 import type { RetirementVerdict } from '../device/built-in/connection.ts';
-import { dayOf } from '../encoding/quantities.ts';
-import { type KeyRecord, usesIn } from '../keys/key-record.ts';
-import { hasFixedUses } from '../keys/working-key.ts';
-import type { KeyEntry } from '../ledger/entry.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { hasRemovedStatement, outOfService } from '../ledger/out-of-service.ts';
+import { dayOf } from '../primitives/encoding/quantities.ts';
+import { type KeyRecord, usesIn } from '../primitives/keys/key-record.ts';
+import { hasFixedUses } from '../primitives/keys/working-key.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { hasRemovedStatement, outOfService } from '../records/ledger/out-of-service.ts';
 
 export const DAY_MS = 86_400_000;
 

@@ -5,10 +5,10 @@
 
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
-import { usersIn } from '../keys/allowed-losses.ts';
-import { lostUses, neededUses } from '../keys/idle-uses.ts';
-import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
-import { HIDDEN, namesOf } from '../keys/restrictions.ts';
+import { usersIn } from '../primitives/keys/allowed-losses.ts';
+import { lostUses, neededUses } from '../primitives/keys/idle-uses.ts';
+import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../primitives/keys/key-record.ts';
+import { HIDDEN, namesOf } from '../primitives/keys/restrictions.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 
 export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;

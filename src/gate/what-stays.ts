@@ -5,10 +5,10 @@
 import { relative } from 'node:path';
 import type { BoundDevice } from '../device/adapter.ts';
 import { isOneDevice } from '../device/serial-numbers.ts';
-import { quantity } from '../encoding/quantities.ts';
-import { type Locator, labelText } from '../keys/key-record.ts';
-import type { Decision } from '../ledger/entry.ts';
-import type { Folder } from '../ledger/folders.ts';
+import { quantity } from '../primitives/encoding/quantities.ts';
+import { type Locator, labelText } from '../primitives/keys/key-record.ts';
+import type { Decision } from '../records/ledger/entry.ts';
+import type { Folder } from '../records/ledger/folders.ts';
 import type { GateContext } from './context.ts';
 import type { CopyDescription } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';

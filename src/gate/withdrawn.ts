@@ -3,9 +3,9 @@
  * as it is now still lets such a run retire a key, whoever has signed the run.
  */
 
-import type { KeyRecord } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import { type Listing, namedKey, statementOf } from '../plan-model/key-list.ts';
+import type { KeyRecord } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { type Listing, namedKey, statementOf } from '../records/plans/key-list.ts';
 
 export interface PlannedRetirement {
   /** The name of the migration. */

@@ -1,6 +1,6 @@
 /** Refuses the options of a call that would otherwise be ignored, although the program relies on them. */
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import type { Session } from './session.ts';
 
 const CALL = ['signal', 'onProgress', 'retryPin'] as const;

@@ -1,9 +1,10 @@
 /** Connects one call of a session with the callbacks and the signal of the program that has made it. */
-import { Interruption } from '../errors/interruption.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { Secret } from '../keys/secret.ts';
-import type { Caller } from '../session/caller.ts';
-import type { Follow } from '../session/runs/start-run.ts';
+
+import type { Caller } from '../operations/caller.ts';
+import type { Follow } from '../operations/runs/start-run.ts';
+import { Interruption } from '../primitives/errors/interruption.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { Secret } from '../primitives/keys/secret.ts';
 import { forLibrary } from './library-hints.ts';
 import type { CallOptions, Progress, SessionSettings } from './session.ts';
 

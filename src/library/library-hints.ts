@@ -1,5 +1,5 @@
 /** Hints are written for the command line. This file adds the options of the library that stand for their flags. */
-import { type ErrorRecord, KeyferryError } from '../errors/keyferry-error.ts';
+import { type ErrorRecord, KeyferryError } from '../primitives/errors/keyferry-error.ts';
 
 const OPTIONS: Readonly<Record<string, string>> = {
   '--allow-plaintext': 'allowPlaintext',

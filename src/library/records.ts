@@ -1,20 +1,20 @@
 /** The methods of a session that open no device: signatures, evidence and the list of runs. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { resolve } from 'node:path';
-import { isUnsigned } from '../approvals/state.ts';
-import { expiryText } from '../approvals/statement.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { operatorError } from '../errors/or-error.ts';
-import { EVIDENCE_CURVES, keyProblem } from '../keys/signing-key.ts';
-import { type RequestOptions, requestSignatures, signPlan } from '../migration/plan-signatures.ts';
+import type { Caller, SessionOptions } from '../operations/caller.ts';
+import { type RequestOptions, requestSignatures, signPlan } from '../operations/migration/plan-signatures.ts';
+import { findRun, runsIn } from '../operations/project/find-run.ts';
+import { recordOf } from '../operations/project/read-run.ts';
+import { mayStillSign } from '../operations/report/approval-json.ts';
+import { approveRun, submissionOf } from '../operations/runs/approve-run.ts';
+import { requestApprovals } from '../operations/runs/request-approvals.ts';
 import { namedMigrationPlan } from '../plan/saved/migration-plan-file.ts';
-import { migrationOf } from '../plan-model/model.ts';
-import { mayStillSign } from '../report/approval-json.ts';
-import type { Caller, SessionOptions } from '../session/caller.ts';
-import { findRun, runsIn } from '../session/project/find-run.ts';
-import { recordOf } from '../session/project/read-run.ts';
-import { approveRun, submissionOf } from '../session/runs/approve-run.ts';
-import { requestApprovals } from '../session/runs/request-approvals.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../primitives/errors/or-error.ts';
+import { EVIDENCE_CURVES, keyProblem } from '../primitives/keys/signing-key.ts';
+import { isUnsigned } from '../records/approvals/state.ts';
+import { expiryText } from '../records/approvals/statement.ts';
+import { migrationOf } from '../records/plans/model.ts';
 import type { ApprovalOutcome, ApprovalStatement, EvidenceOptions, EvidenceOutcome, ListedRun } from './session.ts';
 
 export async function statementsFor(subject: string, options: RequestOptions): Promise<readonly ApprovalStatement[]> {
@@ -56,7 +56,7 @@ export async function evidenceOf(caller: Caller, home: string, given: EvidenceOp
   const key = signingKey(given.key);
   const run = given.run === undefined ? null : await findRun(home, given.run);
   const folder = resolve(given.out);
-  const { writeEvidence } = await import('../migration/evidence/write-evidence.ts');
+  const { writeEvidence } = await import('../operations/migration/evidence/write-evidence.ts');
   const state = await writeEvidence(caller, { home, folder, run, key });
   return {
     folder,

@@ -1,6 +1,5 @@
 /** The types of a session. All of them are a promise to other programs. */
 
-import type { ErrorRecord } from '../errors/keyferry-error.ts';
 import type {
   CheckDocument,
   MigrationDocument,
@@ -12,7 +11,8 @@ import type {
   StatusDocument,
   SurveyDocument,
   VerifyDocument,
-} from '../report/documents.ts';
+} from '../operations/report/documents.ts';
+import type { ErrorRecord } from '../primitives/errors/keyferry-error.ts';
 
 /** Relative paths start at the working directory of the process. */
 export interface SessionSettings {

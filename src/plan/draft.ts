@@ -2,12 +2,12 @@
 
 import type { Finding } from '../device/adapter.ts';
 import type { Answers } from '../gate/verdict.ts';
-import type { Difference } from '../keys/differences.ts';
-import type { FingerprintMethod } from '../keys/fingerprint.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
-import type { ItemCause } from '../plan-model/causes.ts';
-import type { PlanItem } from '../plan-model/model.ts';
 import type { Scope } from '../playbook/model.ts';
+import type { Difference } from '../primitives/keys/differences.ts';
+import type { FingerprintMethod } from '../primitives/keys/fingerprint.ts';
+import type { KeyRecord } from '../primitives/keys/key-record.ts';
+import type { ItemCause } from '../records/plans/causes.ts';
+import type { PlanItem } from '../records/plans/model.ts';
 import type { PreviewedCall } from './forecast/predict-call.ts';
 import type { ChangedKeys } from './steps/changed-keys.ts';
 

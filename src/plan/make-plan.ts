@@ -1,6 +1,6 @@
 /** Makes a plan: what a run would do with every key, and why. The planner leaves every device as it is. */
-import { digestDocument, documentDigest } from '../plan-model/digest.ts';
-import type { Plan } from '../plan-model/model.ts';
+import { digestDocument, documentDigest } from '../records/plans/digest.ts';
+import type { Plan } from '../records/plans/model.ts';
 import { previewAhead } from './plan-findings.ts';
 import { headOf } from './plan-head.ts';
 import type { PlannedItems } from './plan-items.ts';

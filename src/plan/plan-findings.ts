@@ -3,10 +3,10 @@
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { COMPARISON } from '../device/built-in/built-ins.ts';
 import { isConstantSerial, isOneDevice } from '../device/serial-numbers.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { stepSentence, type Warning } from '../plan-model/causes.ts';
-import { EXPOSED, TO_PEOPLE } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { stepSentence, type Warning } from '../records/plans/causes.ts';
+import { EXPOSED, TO_PEOPLE } from '../records/plans/work.ts';
 import { gateFindings } from './retirement/gate-findings.ts';
 import { confirmationAdvice, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';

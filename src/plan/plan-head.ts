@@ -1,11 +1,11 @@
 /** Writes the head of a plan. An optional field is absent if it has nothing to say, because the digest covers it. */
 import { groundsInWords, hasGrounds } from '../gate/grounds.ts';
-import { type HeadWithoutDigest, hashItems, planDevice } from '../plan-model/digest.ts';
-import type { KeyList } from '../plan-model/key-list.ts';
-import type { PlanHead } from '../plan-model/model.ts';
-import { PLAN_FORMAT, type PlanItem } from '../plan-model/model.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
+import { type HeadWithoutDigest, hashItems, planDevice } from '../records/plans/digest.ts';
+import type { KeyList } from '../records/plans/key-list.ts';
+import type { PlanHead } from '../records/plans/model.ts';
+import { PLAN_FORMAT, type PlanItem } from '../records/plans/model.ts';
 import type { PlannedItems } from './plan-items.ts';
 import type { MakePlanOptions } from './plan-options.ts';
 import { movesWith, type Remarks } from './plan-remarks.ts';

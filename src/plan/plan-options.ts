@@ -2,10 +2,10 @@
 import type { BoundDevice } from '../device/adapter.ts';
 import type { FileStates } from '../device/built-in/file-states.ts';
 import type { OpenFolders } from '../gate/folder-pairs.ts';
-import type { KeyRecord } from '../keys/key-record.ts';
-import type { Ledger } from '../ledger/ledger.ts';
-import type { KeyList } from '../plan-model/key-list.ts';
 import type { Playbook } from '../playbook/model.ts';
+import type { KeyRecord } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import type { KeyList } from '../records/plans/key-list.ts';
 import type { PlanFindings } from './plan-findings.ts';
 import type { Limits, PlanProgress } from './plan-items.ts';
 import type { Pin } from './saved/pin.ts';

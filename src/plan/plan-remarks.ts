@@ -1,8 +1,8 @@
 /** Collects what a plan says beside its items: why it blocks as a whole, its warnings, and its notes. */
-import { storedWarnings, type Warning } from '../plan-model/causes.ts';
-import { type CountedEffect, effectLines } from '../plan-model/effects.ts';
-import type { KeyList } from '../plan-model/key-list.ts';
-import type { PlanHead, PlanItem } from '../plan-model/model.ts';
+import { storedWarnings, type Warning } from '../records/plans/causes.ts';
+import { type CountedEffect, effectLines } from '../records/plans/effects.ts';
+import type { KeyList } from '../records/plans/key-list.ts';
+import type { PlanHead, PlanItem } from '../records/plans/model.ts';
 import { roomWarnings } from './forecast/disk-room.ts';
 import { leftOutSentences } from './forecast/left-out-items.ts';
 import { sharedNameWarnings } from './forecast/shared-names.ts';

@@ -1,11 +1,11 @@
 /** Collects what all steps of the planner share. */
 import { randomBytes } from 'node:crypto';
-import { KeyferryError } from '../errors/keyferry-error.ts';
 import { GroundsCounter } from '../gate/grounds.ts';
-import { Ledger } from '../ledger/ledger.ts';
-import type { PlanStepLine } from '../plan-model/model.ts';
-import { workSteps } from '../plan-model/work.ts';
 import type { Json, Step } from '../playbook/model.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { Ledger } from '../records/ledger/ledger.ts';
+import type { PlanStepLine } from '../records/plans/model.ts';
+import { workSteps } from '../records/plans/work.ts';
 import type { MakePlanOptions } from './plan-options.ts';
 import { stepLine } from './step-lines.ts';
 import { changesAttributes, destroysFoundKey, previewPreparedChanges } from './steps/preview-changes.ts';

@@ -1,9 +1,10 @@
 /** Works out what a run does as a whole, once the fate of each item is known. */
-import type { CountedEffect } from '../plan-model/effects.ts';
-import type { PlanHead } from '../plan-model/model.ts';
-import { type PlanItem, type PlanStepLine, summaryOf } from '../plan-model/model.ts';
+
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
+import type { CountedEffect } from '../records/plans/effects.ts';
+import type { PlanHead } from '../records/plans/model.ts';
+import { type PlanItem, type PlanStepLine, summaryOf } from '../records/plans/model.ts';
 import { estimate, fileEstimate } from './forecast/estimate.ts';
 import { contradictionFindings, type PlanFindings, planFindings } from './plan-findings.ts';
 import type { PlannedItems } from './plan-items.ts';

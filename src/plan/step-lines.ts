@@ -1,9 +1,9 @@
 /** Describes the steps of a playbook in the form in which a plan stores them. */
 import type { Fact } from '../device/action-spec.ts';
 import type { BoundDevice } from '../device/adapter.ts';
-import type { PlanStepLine } from '../plan-model/model.ts';
-import { namingLines } from '../plan-model/work.ts';
 import type { Playbook, Scope, Step, Template } from '../playbook/model.ts';
+import type { PlanStepLine } from '../records/plans/model.ts';
+import { namingLines } from '../records/plans/work.ts';
 import { differencesOf, factOf, isArrivalFact } from './steps/gated-steps.ts';
 import { templateReferences } from './steps/preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource } from './steps/routes.ts';

@@ -8,7 +8,7 @@ import type { AdapterSpec } from '../device/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs, VERIFY } from '../device/built-in/built-ins.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
 import { CONTRACTS, isContract } from '../device/kit/contracts.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import type { Playbook } from './model.ts';
 import { entriesOf, fieldOf, fromJson, itemsOf, type Problems, type SourceNode, textOf } from './source-tree.ts';
 import { RESERVED_ROLES } from './symbols.ts';

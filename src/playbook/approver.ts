@@ -1,7 +1,7 @@
 /** Reads the public keys of the people who may sign approvals. */
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { approverKey, keyProblem } from '../keys/signing-key.ts';
-import { pemFrom, readRegularFile } from '../storage/read-file.ts';
+import { approverKey, keyProblem } from '../primitives/keys/signing-key.ts';
+import { pemFrom, readRegularFile } from '../primitives/storage/read-file.ts';
 import type { Problems, SourcePlace } from './source-tree.ts';
 
 /** Somebody who may sign approvals. */

@@ -4,11 +4,11 @@
  * the type of the expression. Inside a longer text, an expression must be string, int or bool. If a result contains
  * `${{ }}`, it is not evaluated again.
  */
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { valueProblem } from '../schema/check-value.ts';
-import { describeShape, nameType } from '../schema/describe-shape.ts';
-import { suggestion } from '../schema/nearest.ts';
-import { type ObjectShape, type Shape, type ValueType, valueTypeOf } from '../schema/shape.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { valueProblem } from '../primitives/schema/check-value.ts';
+import { describeShape, nameType } from '../primitives/schema/describe-shape.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
+import { type ObjectShape, type Shape, type ValueType, valueTypeOf } from '../primitives/schema/shape.ts';
 import { checkShape, kindOfShape } from './check-shape.ts';
 import { compileExpression, type ExpressionTools } from './expression.ts';
 import { type ExpressionPart, findExpressions, hasExpression, type TextPart } from './find-expressions.ts';

@@ -1,5 +1,5 @@
 /** `mechanism: auto` stands for the mechanism that the plan has chosen for the key. */
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { Expression, Playbook, Template } from './model.ts';
 
 /** No expression of a playbook can have this source. */

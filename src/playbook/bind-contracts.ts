@@ -3,7 +3,7 @@
 import type { AdapterSpec } from '../device/adapter.ts';
 import { CONTRACTS, HINTS, isContract, OPTIONAL_ACTIONS } from '../device/kit/contracts.ts';
 import { INSIDE_ACTIONS, SET_USAGE } from '../device/kit/kek-contract.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { Playbook, RollbackCall, Scope, Step, Template } from './model.ts';
 
 /** Returns the roles that ask for a contract. */

@@ -1,8 +1,8 @@
 /** Finds the device of the devices file that stands for each role of a playbook. */
 import { type DeviceSettings, isKind } from '../device/adapter.ts';
-import { capitalised } from '../encoding/wording.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { capitalised } from '../primitives/encoding/wording.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import type { DevicesFile } from './devices-file.ts';
 import type { Playbook } from './model.ts';
 

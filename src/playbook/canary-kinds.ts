@@ -3,7 +3,7 @@
  * more canary for each other kind in its plan. This file has the kinds, and the steps that generate them.
  */
 import type { AdapterSpec } from '../device/adapter.ts';
-import { CURVES, type Curve, type KeyRecord } from '../keys/key-record.ts';
+import { CURVES, type Curve, type KeyRecord } from '../primitives/keys/key-record.ts';
 import type { Json, Playbook, Scope, Step } from './model.ts';
 
 export type CanaryKind =

@@ -5,7 +5,7 @@
  * a whole.
  */
 import { Environment } from '@marcbachmann/cel-js';
-import type { ValueType } from '../schema/shape.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 import { MAX_SUBJECT } from './cel-rules.ts';
 import { BorderError, Opaque, toCel } from './cel-values.ts';
 import type { Scope } from './model.ts';

@@ -4,8 +4,8 @@
  * with the most similar name.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { suggestion } from '../schema/nearest.ts';
-import type { ValueType } from '../schema/shape.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 import type { Reference } from './model.ts';
 import {
   COUNT_NAMES,

@@ -4,8 +4,8 @@
  * for long. Errors are reported at their offset.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { suggestion } from '../schema/nearest.ts';
-import type { ValueType } from '../schema/shape.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 import { type Context, firstName, NameResolver, pathOf, type Report } from './cel-names.ts';
 import type { Reference } from './model.ts';
 import { COUNT_NAMES, ROOT_NAMES, type Symbols, type View } from './symbols.ts';

@@ -3,10 +3,10 @@
  * values of the wrong type. Returns the plain value, with defaults for absent fields.
  */
 
-import { patternMessage, valueProblem } from '../schema/check-value.ts';
-import { describeShape } from '../schema/describe-shape.ts';
-import { nearest, suggestion } from '../schema/nearest.ts';
-import type { ObjectShape, Shape } from '../schema/shape.ts';
+import { patternMessage, valueProblem } from '../primitives/schema/check-value.ts';
+import { describeShape } from '../primitives/schema/describe-shape.ts';
+import { nearest, suggestion } from '../primitives/schema/nearest.ts';
+import type { ObjectShape, Shape } from '../primitives/schema/shape.ts';
 import { type MapNode, Problems, type ScalarNode, type SourceNode, toJson } from './source-tree.ts';
 
 export interface ShapeCheck {

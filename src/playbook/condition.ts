@@ -2,8 +2,8 @@
  * Compiles the conditions `where`, `when` and `stop-when`: CEL expressions without `${{ }}` that must give true or
  * false.
  */
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { nameType } from '../schema/describe-shape.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { nameType } from '../primitives/schema/describe-shape.ts';
 import type { TemplateTools } from './arguments.ts';
 import { createCelEnvironment } from './cel-environment.ts';
 import { compileExpression } from './expression.ts';

@@ -1,5 +1,5 @@
 /** Reads the inputs that a playbook declares: their types, defaults and allowed values. */
-import { isIntegerWithin } from '../schema/check-value.ts';
+import { isIntegerWithin } from '../primitives/schema/check-value.ts';
 import type { InputSpec } from './model.ts';
 import {
   entriesOf,

@@ -10,8 +10,8 @@ import {
   type ParseResult,
   serialize,
 } from '@marcbachmann/cel-js';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { ValueType } from '../schema/shape.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 import type { CelEnvironment } from './cel-environment.ts';
 import type { Report } from './cel-names.ts';
 import { applyRules, type Findings } from './cel-rules.ts';

@@ -3,10 +3,10 @@
  * together. Secrets are given as `env:VAR`, `file:PATH` or `prompt`. They are returned separately, because they must
  * not appear in a plan, a digest or a journal.
  */
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { Secret } from '../keys/secret.ts';
-import { whyNoStatement } from '../keys/statement.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../primitives/keys/secret.ts';
+import { whyNoStatement } from '../primitives/keys/statement.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import type { InputSpec, Json, Playbook } from './model.ts';
 import { resolveSecret, type SecretPorts } from './resolve-secret.ts';
 import type { SecretReference } from './secret-reference.ts';

@@ -1,8 +1,8 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
 
-import { hashOfSource } from '../keys/hmac-hash.ts';
-import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../keys/key-record.ts';
-import { hasFixedUses } from '../keys/working-key.ts';
+import { hashOfSource } from '../primitives/keys/hmac-hash.ts';
+import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../primitives/keys/key-record.ts';
+import { hasFixedUses } from '../primitives/keys/working-key.ts';
 import type { KeyScope } from './model.ts';
 import { keyFileName, plainLabel } from './plain-label.ts';
 

@@ -3,7 +3,7 @@
  * the sections that exist, with their indentation. keyferry never changes the file itself.
  */
 import { isCollection, isMap, isNode, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml';
-import { decodeText, readSource, stripByteOrderMark } from '../storage/text.ts';
+import { decodeText, readSource, stripByteOrderMark } from '../primitives/storage/text.ts';
 import { Problems } from './source-tree.ts';
 
 /** One line to add. */

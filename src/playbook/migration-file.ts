@@ -2,11 +2,11 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { whyNoStatement } from '../keys/statement.ts';
-import { WITHOUT_SWITCH_OFF } from '../keys/working-key.ts';
-import { type ArgsOf, object, optional, path, required } from '../schema/shape.ts';
-import { decodeText, readSource } from '../storage/text.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { whyNoStatement } from '../primitives/keys/statement.ts';
+import { WITHOUT_SWITCH_OFF } from '../primitives/keys/working-key.ts';
+import { type ArgsOf, object, optional, path, required } from '../primitives/schema/shape.ts';
+import { decodeText, readSource } from '../primitives/storage/text.ts';
 import { checkShape } from './check-shape.ts';
 import {
   entryOf,

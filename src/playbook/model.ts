@@ -1,8 +1,8 @@
 /** The data of a checked playbook. It is plain data except for the compiled expressions and the adapter for files. */
 import type { ActionSpec } from '../device/action-spec.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
-import type { SourcePlace } from '../errors/problems.ts';
-import type { ValueType } from '../schema/shape.ts';
+import type { SourcePlace } from '../primitives/errors/problems.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 
 export interface Playbook {
   readonly name: string;

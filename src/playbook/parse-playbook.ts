@@ -6,9 +6,9 @@
 import type { AdapterSpec } from '../device/adapter.ts';
 import { requireFiles } from '../device/built-in/built-ins.ts';
 import type { FilesAdapter } from '../device/built-in/files-adapter.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { suggestion } from '../schema/nearest.ts';
-import { decodeText, readSource } from '../storage/text.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
+import { decodeText, readSource } from '../primitives/storage/text.ts';
 import { type Roles, readAction, readRoles } from './actions.ts';
 import { compileTemplate, type TemplateTools } from './arguments.ts';
 import type { CanaryStep } from './canary-kinds.ts';

@@ -3,9 +3,9 @@
  * A URI can contain a PIN, so no message repeats a part of it.
  */
 import { isAbsolute } from 'node:path';
-import { isPkcs11Uri, type Pkcs11Uri, parsePkcs11Uri } from '../encoding/pkcs11-uri.ts';
-import { installedModules, modulesNamed } from '../storage/pkcs11-modules.ts';
-import { requireTrustworthy } from '../storage/trusted-file.ts';
+import { isPkcs11Uri, type Pkcs11Uri, parsePkcs11Uri } from '../primitives/encoding/pkcs11-uri.ts';
+import { installedModules, modulesNamed } from '../primitives/storage/pkcs11-modules.ts';
+import { requireTrustworthy } from '../primitives/storage/trusted-file.ts';
 import {
   entryOf,
   fieldOf,

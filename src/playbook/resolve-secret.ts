@@ -7,12 +7,12 @@
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { Secret } from '../keys/secret.ts';
-import { programEnvironment } from '../storage/program-environment.ts';
-import { textFrom } from '../storage/read-file.ts';
-import { readSource } from '../storage/text.ts';
-import { requireTrustworthy } from '../storage/trusted-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { Secret } from '../primitives/keys/secret.ts';
+import { programEnvironment } from '../primitives/storage/program-environment.ts';
+import { textFrom } from '../primitives/storage/read-file.ts';
+import { readSource } from '../primitives/storage/text.ts';
+import { requireTrustworthy } from '../primitives/storage/trusted-file.ts';
 import { describeSecretReference, type SecretReference } from './secret-reference.ts';
 
 export interface SecretPorts {

@@ -3,8 +3,8 @@
  * may be printed and written to the journal, but the secrets never.
  */
 import type { DeviceSettings } from '../device/adapter.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import { type Problems, type SourceNode, textOf } from './source-tree.ts';
 
 export type SecretReference =

@@ -4,7 +4,7 @@
  * code that reads the value.
  */
 import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
-import { ANYTHING, type ObjectShape, optional, required, type Shape, withDefault } from '../schema/shape.ts';
+import { ANYTHING, type ObjectShape, optional, required, type Shape, withDefault } from '../primitives/schema/shape.ts';
 import { IDENTIFIER_PATTERN, KEBAB_PATTERN } from './symbols.ts';
 
 const ACTION_PATTERN = '^[a-z][a-z0-9_-]*\\.[a-z][a-z0-9-]*$';

@@ -5,9 +5,9 @@
 
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import type { SourcePlace } from '../errors/problems.ts';
+import type { SourcePlace } from '../primitives/errors/problems.ts';
 
-export { Problems, type SourcePlace, summarise } from '../errors/problems.ts';
+export { Problems, type SourcePlace, summarise } from '../primitives/errors/problems.ts';
 
 export type JsonValue = null | boolean | number | string | readonly JsonValue[] | { readonly [key: string]: JsonValue };
 

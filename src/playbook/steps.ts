@@ -4,8 +4,8 @@
  */
 
 import { isContract } from '../device/kit/contracts.ts';
-import { parseDuration } from '../schema/duration.ts';
-import { nearest } from '../schema/nearest.ts';
+import { parseDuration } from '../primitives/schema/duration.ts';
+import { nearest } from '../primitives/schema/nearest.ts';
 import { type ActionCallSite, type Roles, readAction } from './actions.ts';
 import { compileFields, compileTemplate, type TemplateTools } from './arguments.ts';
 import { autoMechanism } from './auto-mechanism.ts';

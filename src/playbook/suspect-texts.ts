@@ -1,7 +1,7 @@
 /** Finds texts and expressions in a valid playbook that probably do not mean what their author thinks. */
 import { type ASTNode, parse } from '@marcbachmann/cel-js';
-import { KEY_CLASSES, KEY_TYPES, NAMED_CURVES, OBJECT_CLASSES } from '../keys/key-record.ts';
-import { suggestion } from '../schema/nearest.ts';
+import { KEY_CLASSES, KEY_TYPES, NAMED_CURVES, OBJECT_CLASSES } from '../primitives/keys/key-record.ts';
+import { suggestion } from '../primitives/schema/nearest.ts';
 import { pathOf } from './cel-names.ts';
 import { findExpressions } from './find-expressions.ts';
 import type { Playbook } from './model.ts';

@@ -5,8 +5,8 @@
 
 import type { OutputSpec } from '../device/action-spec.ts';
 import { ROW_COLUMNS } from '../device/built-in/built-ins.ts';
-import { ATTRIBUTE_NAMES, snakeName } from '../keys/key-record.ts';
-import type { ValueType } from '../schema/shape.ts';
+import { ATTRIBUTE_NAMES, snakeName } from '../primitives/keys/key-record.ts';
+import type { ValueType } from '../primitives/schema/shape.ts';
 import type { Block, InputSpec } from './model.ts';
 
 export interface StepSymbol {

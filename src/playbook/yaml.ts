@@ -4,7 +4,7 @@
  * refused. Warnings of the parser count as errors.
  */
 import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Pair, parseDocument, type Scalar } from 'yaml';
-import { stripByteOrderMark } from '../storage/text.ts';
+import { stripByteOrderMark } from '../primitives/storage/text.ts';
 import { type ScalarStyle, scalarOffsets } from './scalar-offsets.ts';
 import type { MapEntry, Problems, ScalarNode, SourceNode, SourcePlace } from './source-tree.ts';
 import { NO_BREAK, ORDINARY_SPACES, reword, rewordTag } from './yaml-errors.ts';

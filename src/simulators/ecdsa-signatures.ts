@@ -4,8 +4,8 @@
  * only for simulated keys.
  */
 import { createECDH } from 'node:crypto';
-import { contentOf, derElement, derInteger, elementsOf, TAG } from '../encoding/der.ts';
-import { bigintOf, bytesOf, inverse } from '../keys/big-numbers.ts';
+import { contentOf, derElement, derInteger, elementsOf, TAG } from '../primitives/encoding/der.ts';
+import { bigintOf, bytesOf, inverse } from '../primitives/keys/big-numbers.ts';
 
 /** The order of the base point of each curve, by OpenSSL's name (SEC 2 v2, RFC 5639 §3). */
 const ORDERS = {

@@ -1,7 +1,7 @@
 /** Issues the X.509 certificates of simulated devices (RFC 5280 §4.1), signed with ECDSA or RSA over SHA-256. */
 import { type KeyObject, randomBytes, sign } from 'node:crypto';
-import { derElement, derInteger, TAG } from '../encoding/der.ts';
-import { signatureAlgorithm, withSignature } from '../formats/certificates/x509-parts.ts';
+import { derElement, derInteger, TAG } from '../primitives/encoding/der.ts';
+import { signatureAlgorithm, withSignature } from '../primitives/formats/certificates/x509-parts.ts';
 
 export interface Extension {
   /** Contents of the object identifier, in hex. */

@@ -1,6 +1,6 @@
 /** Opens the port of a simulated service. Only this computer can reach it. */
 import type { AddressInfo, Server } from 'node:net';
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 
 export const LOOPBACK = '127.0.0.1';
 

@@ -1,6 +1,6 @@
 /** Reads and writes the files that an operator names in the command line of a simulated tool. */
 import { closeSync, fchmodSync, fstatSync, openSync, writeFileSync } from 'node:fs';
-import { readRegularFile, systemReason } from '../storage/read-file.ts';
+import { readRegularFile, systemReason } from '../primitives/storage/read-file.ts';
 
 /** A file cannot be used. Every simulated tool prints the message, which has keyferry's words, and ends the command. */
 export class FileProblem extends Error {}

@@ -3,7 +3,7 @@
  * The plan is plain data, so a devices file can contain it. Random faults use a seed, so that a failing test can be
  * repeated.
  */
-import { type Field, optional, type Shape } from '../schema/shape.ts';
+import { type Field, optional, type Shape } from '../primitives/schema/shape.ts';
 
 export interface PlannedFault {
   /** Only the nth call of this name in this process, counted from 1. */

@@ -4,8 +4,8 @@
  */
 import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
-import { generateOnCurve } from '../keys/curve.ts';
-import type { KeyRecord, NamedCurve } from '../keys/key-record.ts';
+import { generateOnCurve } from '../primitives/keys/curve.ts';
+import type { KeyRecord, NamedCurve } from '../primitives/keys/key-record.ts';
 import { withOddParity } from './pkcs11/create-key.ts';
 
 const generatePair = promisify(generateKeyPair);

@@ -13,7 +13,7 @@ import {
   randomBytes,
   timingSafeEqual,
 } from 'node:crypto';
-import { maskWithMgf1 } from '../keys/mgf1.ts';
+import { maskWithMgf1 } from '../primitives/keys/mgf1.ts';
 
 /** The DER prefix of each digest in a signature (§9.2, note 1). */
 const DIGEST_INFO = {

@@ -3,7 +3,7 @@
  * The help text lists them, so each simulator is loaded only when it is started.
  */
 
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { SignatureMode } from './kms/kms-service.ts';
 import type { FirmwareLevel } from './yubihsm/firmware.ts';
 

@@ -14,8 +14,8 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { optional, path } from '../schema/shape.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { optional, path } from '../primitives/schema/shape.ts';
 import {
   checkFormat,
   openSqlite,
@@ -23,8 +23,8 @@ import {
   type SqliteStatement,
   sqliteCode,
   stateError,
-} from '../storage/sqlite.ts';
-import { createPrivateFile, fileError } from '../storage/write-file.ts';
+} from '../primitives/storage/sqlite.ts';
+import { createPrivateFile, fileError } from '../primitives/storage/write-file.ts';
 import { isOldState, readOldState } from './old-state.ts';
 
 /** The setting `state` of every simulated device in a devices file. */

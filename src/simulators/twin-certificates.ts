@@ -5,10 +5,10 @@
  */
 
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { derElement, elementsOf, TAG } from '../encoding/der.ts';
-import { certificateFields } from '../formats/certificates/certificate-fields.ts';
-import { newKeyPair } from '../keys/new-key-pair.ts';
-import { addTo } from '../lists-by-key.ts';
+import { derElement, elementsOf, TAG } from '../primitives/encoding/der.ts';
+import { certificateFields } from '../primitives/formats/certificates/certificate-fields.ts';
+import { newKeyPair } from '../primitives/keys/new-key-pair.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
 import { signedCertificate } from './issue-certificate.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');

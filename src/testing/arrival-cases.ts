@@ -1,9 +1,9 @@
 /** The cases that keep a target from losing, doubling or changing a key. They run once for each route. */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { fingerprintsFor } from '../device/adapter.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRef, usesIn } from '../keys/key-record.ts';
-import { pemFromSpki } from '../keys/public-key.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { type KeyRef, usesIn } from '../primitives/keys/key-record.ts';
+import { pemFromSpki } from '../primitives/keys/public-key.ts';
 import { type Case, type Fixture, keyIn, namesOf } from './fixture.ts';
 import {
   type ArrivalRoute,

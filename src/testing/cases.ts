@@ -1,8 +1,8 @@
 /** Lists all cases for an adapter, and has those that concern the device as a whole. */
 import { randomBytes } from 'node:crypto';
 import { type AdapterSpec, type CryptResult, remainsIn } from '../device/adapter.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../formats/encrypted-data/data-cipher.ts';
-import type { KeyRef } from '../keys/key-record.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../primitives/formats/encrypted-data/data-cipher.ts';
+import type { KeyRef } from '../primitives/keys/key-record.ts';
 import { arrivalCases, knownSample } from './arrival-cases.ts';
 import { type Case, type Fixture, namesOf, newMark } from './fixture.ts';
 import { type ArrivalRoute, newSample, receive, routesOf } from './routes.ts';

@@ -7,12 +7,12 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readFile } from 'node:fs/promises';
 import type { AdapterSpec, BoundDevice } from '../device/adapter.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import { type KeyRef, type Locator, labelText } from '../keys/key-record.ts';
-import { syncToDisk } from '../storage/disk-sync.ts';
-import { tryLock } from '../storage/lock.ts';
-import { stateFolder, statePath } from '../storage/state-records.ts';
-import { fileError, isNoSuchFile, writeWholeFile } from '../storage/write-file.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { type KeyRef, type Locator, labelText } from '../primitives/keys/key-record.ts';
+import { syncToDisk } from '../primitives/storage/disk-sync.ts';
+import { tryLock } from '../primitives/storage/lock.ts';
+import { stateFolder, statePath } from '../primitives/storage/state-records.ts';
+import { fileError, isNoSuchFile, writeWholeFile } from '../primitives/storage/write-file.ts';
 import { casesFor } from './cases.ts';
 import { type Case, Fixture, newMark, TEST_LABEL } from './fixture.ts';
 import { routesOf } from './routes.ts';

@@ -15,7 +15,14 @@ import {
   remainsIn,
   type SourceFingerprint,
 } from '../device/adapter.ts';
-import { carriesMark, isKeyRef, type KeyRecord, type KeyRef, labelText, locatorName } from '../keys/key-record.ts';
+import {
+  carriesMark,
+  isKeyRef,
+  type KeyRecord,
+  type KeyRef,
+  labelText,
+  locatorName,
+} from '../primitives/keys/key-record.ts';
 import { holds, NotApplicable, same, skip } from './verdicts.ts';
 
 /** The label of every key of the suite begins with this text. */

@@ -7,11 +7,11 @@ import {
   type Outputs,
   type SourceFingerprint,
 } from '../device/adapter.ts';
-import { ClearKey, checkValueOfClearKey } from '../keys/clear-key.ts';
-import { type KeyRecord, type KeyRef, labelHex } from '../keys/key-record.ts';
-import { isPublicKey, pemFromSpki } from '../keys/public-key.ts';
-import type { WrapMechanism } from '../keys/wrap-mechanism.ts';
-import type { WrappedKey } from '../keys/wrapped-key.ts';
+import { ClearKey, checkValueOfClearKey } from '../primitives/keys/clear-key.ts';
+import { type KeyRecord, type KeyRef, labelHex } from '../primitives/keys/key-record.ts';
+import { isPublicKey, pemFromSpki } from '../primitives/keys/public-key.ts';
+import type { WrapMechanism } from '../primitives/keys/wrap-mechanism.ts';
+import type { WrappedKey } from '../primitives/keys/wrapped-key.ts';
 import { type Fixture, keyIn } from './fixture.ts';
 import { AES, type Kind, knownFingerprint, rsaMechanisms, wrapUnder } from './samples.ts';
 import { skip } from './verdicts.ts';

@@ -13,12 +13,17 @@ import {
   publicEncrypt,
   randomBytes,
 } from 'node:crypto';
-import { unwrapKwp, wrapKwp } from '../keys/aes-key-wrap.ts';
-import { ClearKey, fingerprintClearKey, isClearMethod } from '../keys/clear-key.ts';
-import { type Fingerprint, type FingerprintMethod, fingerprintOf, PROBE_MESSAGE } from '../keys/fingerprint.ts';
-import { type KeyAttributes, type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../keys/key-record.ts';
-import { newKeyPair } from '../keys/new-key-pair.ts';
-import { WRAP_MECHANISMS, type WrapMechanism } from '../keys/wrap-mechanism.ts';
+import { unwrapKwp, wrapKwp } from '../primitives/keys/aes-key-wrap.ts';
+import { ClearKey, fingerprintClearKey, isClearMethod } from '../primitives/keys/clear-key.ts';
+import {
+  type Fingerprint,
+  type FingerprintMethod,
+  fingerprintOf,
+  PROBE_MESSAGE,
+} from '../primitives/keys/fingerprint.ts';
+import { type KeyAttributes, type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../primitives/keys/key-record.ts';
+import { newKeyPair } from '../primitives/keys/new-key-pair.ts';
+import { WRAP_MECHANISMS, type WrapMechanism } from '../primitives/keys/wrap-mechanism.ts';
 
 export interface Kind {
   readonly name: string;

@@ -3,11 +3,11 @@
  * action names that playbooks expect on every device.
  */
 import type { ActionCall, Outputs } from '../device/adapter.ts';
-import { fingerprintOf } from '../keys/fingerprint.ts';
-import { CURVES, type KeyRef, usesIn } from '../keys/key-record.ts';
-import { isPublicKey, spkiFromPem } from '../keys/public-key.ts';
-import { WRAP_MECHANISMS } from '../keys/wrap-mechanism.ts';
-import { isWrappedKey } from '../keys/wrapped-key.ts';
+import { fingerprintOf } from '../primitives/keys/fingerprint.ts';
+import { CURVES, type KeyRef, usesIn } from '../primitives/keys/key-record.ts';
+import { isPublicKey, spkiFromPem } from '../primitives/keys/public-key.ts';
+import { WRAP_MECHANISMS } from '../primitives/keys/wrap-mechanism.ts';
+import { isWrappedKey } from '../primitives/keys/wrapped-key.ts';
 import { checkFingerprints, skipUncompared } from './arrival-cases.ts';
 import { type Case, type Fixture, keyIn, namesOf } from './fixture.ts';
 import { wrappingArguments, wrappingPair } from './routes.ts';

@@ -3,8 +3,8 @@
  * because they can name other keys and must stay out of the page that operators send on.
  */
 import assert from 'node:assert/strict';
-import type { ErrorCode } from '../errors/codes.ts';
-import { KeyferryError } from '../errors/keyferry-error.ts';
+import type { ErrorCode } from '../primitives/errors/codes.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 
 export class NotApplicable extends Error {
   /** The device's own explanation, or an empty text. */

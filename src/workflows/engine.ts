@@ -1,13 +1,13 @@
 /** The entry to the engine: starts a run, or continues one. */
 
-import { KeyferryError } from '../errors/keyferry-error.ts';
-import type { RunEnding } from '../journal/entry.ts';
-import type { Journal } from '../journal/journal.ts';
-import type { OwnedRun } from '../journal/owned-run.ts';
 import { type ArrivedCopy, checkPlanDevices } from '../plan/saved/compare-inventory.ts';
-import { storedReason } from '../plan-model/causes.ts';
-import type { Plan, PlanHead } from '../plan-model/model.ts';
-import { devicesToUndo } from '../plan-model/work.ts';
+import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { RunEnding } from '../records/journal/entry.ts';
+import type { Journal } from '../records/journal/journal.ts';
+import type { OwnedRun } from '../records/journal/owned-run.ts';
+import { storedReason } from '../records/plans/causes.ts';
+import type { Plan, PlanHead } from '../records/plans/model.ts';
+import { devicesToUndo } from '../records/plans/work.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
 import { planRollback, recordRollback } from './cleanup/rollback.ts';
 import type { RollbackItem } from './cleanup/rollback-judgement.ts';

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { openSqlite } from '../../src/storage/sqlite.ts';
+import { openSqlite } from '../../src/primitives/storage/sqlite.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
 import { copyHome, keyName, type SimulatedMigration } from '../support/migration/simulated-migration.ts';

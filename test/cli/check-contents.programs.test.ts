@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { REPOSITORY, startCli } from '../support/cli/built-cli.ts';
 import { keystoreFolder, writeCertifiedKeys } from '../support/files/keystore-files.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';

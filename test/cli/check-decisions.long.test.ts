@@ -10,8 +10,8 @@ import { callPlain } from '../../src/adapters/yubihsm/session/plain-exchange.ts'
 import { labelOf } from '../../src/adapters/yubihsm/wire/bytes.ts';
 import { capabilityMask } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { messageLimit } from '../../src/adapters/yubihsm/wire/frame.ts';
-import { Secret } from '../../src/keys/secret.ts';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
+import { Secret } from '../../src/primitives/keys/secret.ts';
 import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { openSimulatedYubiHsm, SimulatedConnector } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';

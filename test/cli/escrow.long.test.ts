@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { STORES } from '../sequences/stores.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';

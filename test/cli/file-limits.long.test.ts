@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { truncateSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { pemBlock } from '../../src/encoding/pem.ts';
+import { pemBlock } from '../../src/primitives/encoding/pem.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { keystoreFolder, PASSWORD } from '../support/files/keystore-files.ts';
 import { workbookOf, workbookParts, zipOf } from '../support/files/workbooks.ts';

@@ -1,10 +1,10 @@
 /** Tests `playbooks`, `help` for playbooks and actions, and the hints for unknown commands. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { ERROR_CODES } from '../../src/errors/codes.ts';
-import { FINDINGS } from '../../src/ledger/findings.ts';
-import { packagedPlaybooks } from '../../src/session/package-files.ts';
-import type { ListedPlaybook } from '../../src/session/project/playbook-jobs.ts';
+import { packagedPlaybooks } from '../../src/operations/project/package-files.ts';
+import type { ListedPlaybook } from '../../src/operations/project/playbook-jobs.ts';
+import { ERROR_CODES } from '../../src/primitives/errors/codes.ts';
+import { FINDINGS } from '../../src/records/ledger/findings.ts';
 import { keyferry } from '../support/cli/cli-in-process.ts';
 
 const widest = (text: string): number =>

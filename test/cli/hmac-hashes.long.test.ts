@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { CKK } from '../../src/adapters/pkcs11/module/constants.ts';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { KMS_TARGET, withHmacKeys } from '../support/kms/hmac-keys.ts';
 import { servedTarget } from '../support/kms/served-target.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';

@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
+import { addressFingerprint } from '../../src/primitives/keys/address-fingerprint.ts';
 import { lastJson } from '../support/cli/built-cli.ts';
 import { backUpHsm, PlaybookFixture, withSpareHsm } from '../support/playbooks/playbook-fixture.ts';
 import { errorOf } from '../support/secrets/canary-refusals.ts';

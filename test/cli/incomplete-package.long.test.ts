@@ -40,7 +40,7 @@ function without<Result>(part: string, work: () => Result): Result {
 test.each([
   ['the command line', 'dist/joined/core-command.js'],
   ['the index of the modules', 'dist/joined/index.json'],
-  ['the loader of the modules', 'dist/storage/joined/load-joined.js'],
+  ['the loader of the modules', 'dist/primitives/storage/joined/load-joined.js'],
   ['the code of the command', 'dist/joined/cli.js'],
   ['the version', 'package.json'],
 ])('without %s, a command says what is missing and exits with 8', (_name, part) => {

@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { parsePkcs11Uri } from '../../src/encoding/pkcs11-uri.ts';
+import { parsePkcs11Uri } from '../../src/primitives/encoding/pkcs11-uri.ts';
 import { type CliOptions, type CliResult, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../support/modules/nss.ts';

@@ -3,8 +3,8 @@ import type { X509Certificate } from 'node:crypto';
 import { appendFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { ledgerPath } from '../../src/ledger/records.ts';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
+import { ledgerPath } from '../../src/records/ledger/records.ts';
 import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { Authority, days, newPair, putCertificate, putPair, successorOf } from '../support/migration/certified-keys.ts';
 import {

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { Mapping } from '../../src/report/mapping.ts';
-import { packagedPlaybook } from '../../src/session/package-files.ts';
+import { packagedPlaybook } from '../../src/operations/project/package-files.ts';
+import type { Mapping } from '../../src/operations/report/mapping.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const QUICK = ', wrapping-keys: 1, quotas: { GetParametersForImport: 100 }';

@@ -4,7 +4,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
-import type { PlanDocument } from '../../src/report/documents.ts';
+import type { PlanDocument } from '../../src/operations/report/documents.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';

@@ -15,8 +15,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { lockRun } from '../../src/journal/run-lock.ts';
-import { openRunStore } from '../../src/journal/run-store.ts';
+import { lockRun } from '../../src/records/journal/run-lock.ts';
+import { openRunStore } from '../../src/records/journal/run-store.ts';
 import { type CliResult, lastJson, MAIN, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { commandsIn } from '../support/cli/folder-commands.ts';

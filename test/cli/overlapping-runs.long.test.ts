@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { DEFAULT_QUOTAS } from '../../src/adapters/kms/settings.ts';
-import { claimDevices } from '../../src/journal/device-claims.ts';
+import { claimDevices } from '../../src/records/journal/device-claims.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, type Said } from '../support/cli/cli-in-process.ts';
 import { fixtureAt, openDevices } from '../support/engine/engine-fixture.ts';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 

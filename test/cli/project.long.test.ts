@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { labelHex } from '../../src/keys/key-record.ts';
+import { readPlaybook, stepsDigest } from '../../src/operations/project/named-playbook.ts';
+import { readStarter } from '../../src/operations/project/starter.ts';
 import { STARTER_COPIES } from '../../src/playbook/shipped.ts';
-import { readPlaybook, stepsDigest } from '../../src/session/project/named-playbook.ts';
-import { readStarter } from '../../src/session/project/starter.ts';
+import { labelHex } from '../../src/primitives/keys/key-record.ts';
 import { PKCS11_TWIN } from '../../src/simulators/pkcs11/twin.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';

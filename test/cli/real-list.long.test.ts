@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { MigrationFixture, trusting, waits, work } from '../support/migration/migration-fixture.ts';
 

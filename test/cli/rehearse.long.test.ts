@@ -6,7 +6,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { readDevicesFile } from '../../src/session/project/read-devices.ts';
+import { readDevicesFile } from '../../src/operations/project/read-devices.ts';
 import { lastJson } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { aKmsService } from '../support/kms/kms-service-client.ts';

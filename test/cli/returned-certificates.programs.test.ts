@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import type { OpenWorkDocument } from '../../src/report/documents.ts';
+import type { OpenWorkDocument } from '../../src/operations/report/documents.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 

@@ -2,8 +2,8 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { DATA_REASONS, endingReason, HELD, leftOutReason, SKIP_REASONS } from '../../src/plan-model/causes.ts';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
+import { DATA_REASONS, endingReason, HELD, leftOutReason, SKIP_REASONS } from '../../src/records/plans/causes.ts';
 import { faultyBuild, type Replacement } from '../sequences/faulty-build.ts';
 import type { CommandLine } from '../sequences/fixture.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';

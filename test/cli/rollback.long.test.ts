@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { openRunStore } from '../../src/journal/run-store.ts';
+import { openRunStore } from '../../src/records/journal/run-store.ts';
 import { lastJson, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import type { OpenWorkDocument } from '../../src/report/documents.ts';
+import type { OpenWorkDocument } from '../../src/operations/report/documents.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';

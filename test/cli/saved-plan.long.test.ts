@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import {

@@ -3,7 +3,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readPlanFile, writePlanFile } from '../../src/plan/saved/plan-file.ts';
-import { digestDocument, documentDigest, pinnedDocument } from '../../src/plan-model/digest.ts';
+import { digestDocument, documentDigest, pinnedDocument } from '../../src/records/plans/digest.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { simulatedMigration } from '../support/migration/simulated-migration.ts';
 

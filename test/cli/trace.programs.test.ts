@@ -6,7 +6,7 @@ import { CKA, CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { Cryptoki } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import { encodeTemplate } from '../../src/adapters/pkcs11/module/nested-template.ts';
 import { tracedModule } from '../../src/adapters/pkcs11/module/traced-module.ts';
-import { endTrace, startTrace, traced } from '../../src/storage/trace.ts';
+import { endTrace, startTrace, traced } from '../../src/primitives/storage/trace.ts';
 import { installCli, REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { badModule } from '../support/modules/bad-modules/compile.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKK } from '../../src/adapters/pkcs11/module/constants.ts';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { pasted } from '../support/cli/pasted-block.ts';

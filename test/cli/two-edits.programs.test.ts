@@ -5,7 +5,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { MigrationDocument } from '../../src/report/documents.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';

@@ -1,6 +1,6 @@
 /** A class that a PKCS#11 device does not list is empty only if the device says that it has no such class. */
 import { expect, test } from 'vitest';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const devices = (defect: string): string =>

@@ -8,7 +8,7 @@ import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
 import { COMMAND } from '../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
-import type { CheckDocument, MigrationDocument } from '../../src/report/documents.ts';
+import type { CheckDocument, MigrationDocument } from '../../src/operations/report/documents.ts';
 import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
 import { filmed, imageSampler, restore } from '../support/engine/crash-images.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';

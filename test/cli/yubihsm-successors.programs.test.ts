@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { capabilityNames } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { idHex } from '../../src/adapters/yubihsm/wire/object-names.ts';
 import { ALL_DOMAINS, domainsText, objectTypeName } from '../../src/adapters/yubihsm/wire/objects.ts';
-import type { PlanDocument } from '../../src/report/documents.ts';
+import type { PlanDocument } from '../../src/operations/report/documents.ts';
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
 import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration/migration-fixture.ts';

@@ -1,5 +1,5 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
-import { withJobs } from '../../src/session/project/registry.ts';
+import { withJobs } from '../../src/operations/project/registry.ts';
 import { openSimulated } from '../support/pkcs11/pkcs11-devices.ts';
 import { hsmDetails } from './hsm-details.ts';
 import { keyPairDetails } from './key-pair-details.ts';

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
 import { testPage } from '../../src/cli/views/device-test-view.ts';
 import type { AdapterSpec, KeyDevice } from '../../src/device/adapter.ts';
-import { withJobs } from '../../src/session/project/registry.ts';
+import { withJobs } from '../../src/operations/project/registry.ts';
 import { type DeviceTest, type DeviceTestRequest, testDevice } from '../../src/testing/device-test.ts';
 import { listKeys, makeKey, openStubbed, temporaryHome } from '../support/pkcs11/pkcs11-devices.ts';
 import { deviceOver, toyAdapter, Vault } from './toy-vault.ts';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { KeyRef } from '../../src/keys/key-record.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
 import {
   listKeys,
   makeKey,

@@ -7,7 +7,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice } from '../../src/device/adapter.ts';
-import { CURVES, type KeyRef } from '../../src/keys/key-record.ts';
+import { CURVES, type KeyRef } from '../../src/primitives/keys/key-record.ts';
 import { listKeys, makeKey, makeRoute, SALT, unwrapCall, wrapCall } from '../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,

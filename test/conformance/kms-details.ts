@@ -11,8 +11,8 @@ import {
 } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDescription, KeyDevice, Trust } from '../../src/device/adapter.ts';
-import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
-import type { KeyRef } from '../../src/keys/key-record.ts';
+import { fingerprintOf, PROBE_MESSAGE } from '../../src/primitives/keys/fingerprint.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
 import { caught } from '../support/kms/kms-device-errors.ts';
 import { createdKey, importInto, type SourceOptions, sourceKey } from '../support/kms/kms-device-fixtures.ts';
 import { listKeys, SALT } from '../support/pkcs11/pkcs11-devices.ts';

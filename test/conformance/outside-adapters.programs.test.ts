@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { fingerprintOf, PROBE_MESSAGE } from '../../src/keys/fingerprint.ts';
+import { fingerprintOf, PROBE_MESSAGE } from '../../src/primitives/keys/fingerprint.ts';
 import { conformanceCases } from '../../src/testing/index.ts';
 import { AES, knownFingerprint } from '../../src/testing/samples.ts';
 import { type Fault, toyAdapter, Vault } from './toy-vault.ts';

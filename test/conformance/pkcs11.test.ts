@@ -1,5 +1,5 @@
 import { pkcs11 } from '../../src/adapters/pkcs11/adapter.ts';
-import { withJobs } from '../../src/session/project/registry.ts';
+import { withJobs } from '../../src/operations/project/registry.ts';
 import { openSimulated } from '../support/pkcs11/pkcs11-devices.ts';
 import { conformance } from './shipped-suite.ts';
 

@@ -1,7 +1,7 @@
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { lunaClassic } from '../../src/adapters/luna-classic/adapter.ts';
-import { CURVES } from '../../src/keys/key-record.ts';
-import { withJobs } from '../../src/session/project/registry.ts';
+import { withJobs } from '../../src/operations/project/registry.ts';
+import { CURVES } from '../../src/primitives/keys/key-record.ts';
 import { openDevice } from '../support/engine/adapters.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 import { openContext } from '../support/pkcs11/pkcs11-devices.ts';

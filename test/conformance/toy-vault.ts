@@ -7,13 +7,13 @@ import { artifact, key, label, mechanism } from '../../src/device/kit/arguments.
 import { UNWRAP_KEY } from '../../src/device/kit/create-object.ts';
 import { exportPublicKeyBy } from '../../src/device/kit/export-public-key.ts';
 import { groupRepeated } from '../../src/device/kit/repeated-keys.ts';
-import type { ErrorCode } from '../../src/errors/codes.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { ClearKey, fingerprintClearKey } from '../../src/keys/clear-key.ts';
-import { type Fingerprint, sameFingerprint } from '../../src/keys/fingerprint.ts';
-import { carriesMark, type KeyRecord, type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
-import { isWrappedKey } from '../../src/keys/wrapped-key.ts';
-import { object, optional, required, withDefault } from '../../src/schema/shape.ts';
+import type { ErrorCode } from '../../src/primitives/errors/codes.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { ClearKey, fingerprintClearKey } from '../../src/primitives/keys/clear-key.ts';
+import { type Fingerprint, sameFingerprint } from '../../src/primitives/keys/fingerprint.ts';
+import { carriesMark, type KeyRecord, type KeyRef, labelHex, labelText } from '../../src/primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../src/primitives/keys/wrapped-key.ts';
+import { object, optional, required, withDefault } from '../../src/primitives/schema/shape.ts';
 import { OUTSIDE } from '../support/pkcs11/pkcs11-private-keys.ts';
 
 export type Fault =

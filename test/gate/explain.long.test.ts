@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { NEED_NAMES } from '../../src/gate/needs.ts';
 import { openSession } from '../../src/index.ts';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, screenOf, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';

@@ -6,7 +6,6 @@ import { vi } from 'vitest';
 import type { BoundDevice, KeyDevice, OtherObject } from '../../src/device/adapter.ts';
 import { type Conventions, RSA_PADDINGS } from '../../src/device/conventions.ts';
 import type { ExaminedCopy } from '../../src/device/receipts.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Answer } from '../../src/gate/answers.ts';
 import { readObjectAtRisk } from '../../src/gate/at-risk.ts';
 import { GateContext } from '../../src/gate/context.ts';
@@ -14,11 +13,18 @@ import type { Unknown } from '../../src/gate/copy/description.ts';
 import { Gate } from '../../src/gate/gate.ts';
 import { NEEDS, type NeedName } from '../../src/gate/needs.ts';
 import type { KeyQuestion } from '../../src/gate/questions.ts';
-import { fingerprintOf } from '../../src/keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, labelHex, USAGE_ATTRIBUTES, type Usage } from '../../src/keys/key-record.ts';
-import type { Choices } from '../../src/ledger/current-migration.ts';
-import { viewOf } from '../../src/ledger/entry.ts';
-import { Ledger } from '../../src/ledger/ledger.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { fingerprintOf } from '../../src/primitives/keys/fingerprint.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  labelHex,
+  USAGE_ATTRIBUTES,
+  type Usage,
+} from '../../src/primitives/keys/key-record.ts';
+import type { Choices } from '../../src/records/ledger/current-migration.ts';
+import { viewOf } from '../../src/records/ledger/entry.ts';
+import { Ledger } from '../../src/records/ledger/ledger.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';
 const NOW = Date.parse('2027-01-01');

@@ -11,7 +11,7 @@ import type { Adapter } from '../../src/device/adapter.ts';
 import { recordedConventions } from '../../src/device/migration-abilities.ts';
 import type { Answer } from '../../src/gate/answers.ts';
 import { NEED_NAMES, type NeedName } from '../../src/gate/needs.ts';
-import type { Finding } from '../../src/ledger/findings.ts';
+import type { Finding } from '../../src/records/ledger/findings.ts';
 import { answerOf, type Device, type Key, type KeyKind, KINDS, type Kind, type World, worldWith } from './key-world.ts';
 
 /** `-`: not concerned. `run`: left to the run. `note`: met, with a note. `says`: met by a statement or a consent. */

@@ -2,15 +2,15 @@
 
 import { join } from 'node:path';
 import type { OpenDevices } from '../../src/device/built-in/file-states.ts';
+import { saltBytes } from '../../src/device/proof/material.ts';
 import { Gate } from '../../src/gate/gate.ts';
 import type { KeyQuestion, Question, QuestionKind } from '../../src/gate/questions.ts';
-import { FINGERPRINT_METHODS } from '../../src/keys/fingerprint.ts';
-import type { KeyRecord } from '../../src/keys/key-record.ts';
 import { withCaller } from '../../src/library/library-caller.ts';
-import { saltBytes } from '../../src/proof/material.ts';
-import { deviceOpener, openDevices } from '../../src/session/devices/open-devices.ts';
-import { readDevices } from '../../src/session/project/read-devices.ts';
-import { ledgerIn } from '../../src/session/project/read-ledger.ts';
+import { deviceOpener, openDevices } from '../../src/operations/devices/open-devices.ts';
+import { readDevices } from '../../src/operations/project/read-devices.ts';
+import { ledgerIn } from '../../src/operations/project/read-ledger.ts';
+import { FINGERPRINT_METHODS } from '../../src/primitives/keys/fingerprint.ts';
+import type { KeyRecord } from '../../src/primitives/keys/key-record.ts';
 import type { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';

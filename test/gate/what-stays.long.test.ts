@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { CheckDocument } from '../../src/report/documents.ts';
+import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { editFile, readFile, STATED, screenOf } from '../support/files/listed-data.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';

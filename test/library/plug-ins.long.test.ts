@@ -34,7 +34,7 @@ function aFixture(code = SOURCE, { hasOwnCopy = false } = {}) {
       'package.json',
       'dist/adapter.js',
       ...['device', 'errors', 'keys', 'schema', 'encoding', 'formats', 'storage'].map((each) => `dist/${each}`),
-      'dist/lists-by-key.js',
+      'dist/primitives/lists-by-key.js',
     ])
       cpSync(join(REPOSITORY, part), join(keyferry, part), { recursive: true });
   else symlinkSync(REPOSITORY, keyferry);

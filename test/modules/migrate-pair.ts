@@ -5,7 +5,7 @@ import { createPublicKey } from 'node:crypto';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { CheckDocument, MigrationDocument, StageDocument } from '../../src/report/documents.ts';
+import type { CheckDocument, MigrationDocument, StageDocument } from '../../src/operations/report/documents.ts';
 import { lastJson, startCli } from '../support/cli/built-cli.ts';
 import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
 import { Computer, MODULES, type ModuleName, PIN, type Token } from './modules.ts';

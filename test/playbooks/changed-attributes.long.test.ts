@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { PlanDocument } from '../../src/report/documents.ts';
+import type { PlanDocument } from '../../src/operations/report/documents.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { COMPARE, DELETE, FINALLY, MOVE, ownMove, ref, set, unwrap, WRAP } from '../support/playbooks/own-move.ts';
 import { everyNth } from '../support/runner/sizes.ts';

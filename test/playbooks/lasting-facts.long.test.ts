@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { CheckDocument, PlanDocument } from '../../src/report/documents.ts';
+import type { CheckDocument, PlanDocument } from '../../src/operations/report/documents.ts';
 import { COMPARE, DELETE, MOVE, ownMove, ref, set, unwrap, WRAP } from '../support/playbooks/own-move.ts';
 
 const ELSEWHERE = 'no data is under these keys, says the owner';

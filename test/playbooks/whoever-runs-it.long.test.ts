@@ -4,7 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { SharedRun } from '../../src/journal/postgres/shared-run.ts';
+import { SharedRun } from '../../src/records/journal/postgres/shared-run.ts';
 import { SERVED_SIMULATORS, type Served } from '../../src/simulators/served.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { endOf, printsIn } from '../support/engine/run-end.ts';

@@ -6,8 +6,8 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { kindName } from '../../src/keys/trial.ts';
-import { mechanismSentences } from '../../src/plan-model/model.ts';
+import { kindName } from '../../src/primitives/keys/trial.ts';
+import { mechanismSentences } from '../../src/records/plans/model.ts';
 import { changed } from '../support/engine/engine-harness.ts';
 import { type OddDevice, oddDevice, openOdd } from '../support/pkcs11/odd-devices.ts';
 import {

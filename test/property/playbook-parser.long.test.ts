@@ -7,10 +7,10 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isMap, isScalar, parseDocument } from 'yaml';
 import { files } from '../../src/adapters/files/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Json } from '../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../src/playbook/parse-playbook.ts';
 import { scalarOffsets } from '../../src/playbook/scalar-offsets.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import { TEST_ADAPTERS } from '../support/playbooks/playbook-adapters.ts';
 import { where } from '../support/playbooks/playbook-problems.ts';
 

@@ -7,8 +7,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { OnWrite } from '../../src/records/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { camera } from '../support/engine/crash-images.ts';
 import { expectMigrated, expectMoved } from '../support/engine/engine-end-state.ts';

@@ -7,7 +7,7 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Counts } from '../../src/journal/journal.ts';
+import type { Counts } from '../../src/records/journal/journal.ts';
 import { lastJson } from '../support/cli/built-cli.ts';
 import { filmed, imageSampler, restore, restoreHome } from '../support/engine/crash-images.ts';
 import { endOf, printsIn, tracesIn } from '../support/engine/run-end.ts';

@@ -10,7 +10,7 @@ import { CLOUDHSM_CKM } from '../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, LUNA_CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { BoundDevice, KeyDevice } from '../../src/device/adapter.ts';
-import type { KeyRef } from '../../src/keys/key-record.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
 import type { DirectCryptoki } from '../../src/simulators/pkcs11/direct-cryptoki.ts';
 import type { Personality } from '../../src/simulators/pkcs11/personality.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';

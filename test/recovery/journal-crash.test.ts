@@ -3,8 +3,8 @@
  * if processes are stopped or killed.
  */
 import { describe, expect, it } from 'vitest';
-import { lockRun } from '../../src/journal/run-lock.ts';
-import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
+import { lockRun } from '../../src/records/journal/run-lock.ts';
+import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import { A_RUN, collect } from '../support/journal/journal-fixtures.ts';
 import { aJournal } from '../support/journal/journal-folder.ts';
 import { startJournalProcess } from '../support/journal/journal-processes.ts';

@@ -5,8 +5,8 @@
 import { copyFile, cp, open, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { createJournal, openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import { openSqlite } from '../../src/storage/sqlite.ts';
+import { openSqlite } from '../../src/primitives/storage/sqlite.ts';
+import { createJournal, openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import {
   A_RUN,
   aCall,

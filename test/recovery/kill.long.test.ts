@@ -5,7 +5,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
+import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { runKilling, withoutEmptyObjects } from '../support/cli/killed-runs.ts';

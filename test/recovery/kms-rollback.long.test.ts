@@ -3,8 +3,8 @@
  * source is unchanged.
  */
 import { describe, expect, it } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { JournalTuning, OnWrite } from '../../src/records/journal/sqlite/journal-writer.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { keysOn } from '../support/engine/engine-fixture.ts';
 import { EVERY_WRITE, journalOf, rollBack } from '../support/engine/engine-harness.ts';

@@ -7,7 +7,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import type { Counts } from '../../src/journal/journal.ts';
+import type { Counts } from '../../src/records/journal/journal.ts';
 import type { KmsFault } from '../../src/simulators/kms/faults.ts';
 import { type CallClock, systemClock } from '../../src/workflows/clock.ts';
 import { lastJson, startCli } from '../support/cli/built-cli.ts';

@@ -8,8 +8,8 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
-import { CANARY_ITEM } from '../../src/journal/entry.ts';
-import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
+import { CANARY_ITEM } from '../../src/records/journal/entry.ts';
+import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runKilling } from '../support/cli/killed-runs.ts';
 import { disconnectingModule } from '../support/modules/canary-module.ts';

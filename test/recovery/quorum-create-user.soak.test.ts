@@ -7,8 +7,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { Secret } from '../../src/keys/secret.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { Secret } from '../../src/primitives/keys/secret.ts';
 import { openCluster } from '../../src/simulators/cluster/open-cluster.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { lastJson } from '../support/cli/built-cli.ts';

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { USAGE_ATTRIBUTES } from '../../src/keys/key-record.ts';
+import { USAGE_ATTRIBUTES } from '../../src/primitives/keys/key-record.ts';
 import { lastJson } from '../support/cli/built-cli.ts';
 import { aFixtureWithKeys, changeKey } from '../support/engine/fixture-changes.ts';
 import { tracesIn } from '../support/engine/run-end.ts';

@@ -4,12 +4,12 @@
  */
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
-import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import type { KeyRecord } from '../../src/keys/key-record.ts';
+import { readRunRecord } from '../../src/operations/status/run-record.ts';
 import { keyRefOf } from '../../src/plan/selection/sources.ts';
-import { readRunRecord } from '../../src/standing/run-record.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRecord } from '../../src/primitives/keys/key-record.ts';
+import type { OnWrite } from '../../src/records/journal/sqlite/journal-writer.ts';
+import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import { expectUntouched } from '../support/engine/engine-end-state.ts';
 import {
   type Fixture,

@@ -2,15 +2,15 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { withCaller } from '../../src/library/library-caller.ts';
-import { checkOldDevice } from '../../src/migration/check/check-old-device.ts';
-import { migrate } from '../../src/migration/migrate.ts';
-import { retire } from '../../src/migration/retire.ts';
-import { surveyDevice } from '../../src/migration/survey/survey-device.ts';
-import type { Caller } from '../../src/session/caller.ts';
-import { withDevicePool } from '../../src/session/caller.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../src/session/devices/open-devices.ts';
-import { readDevices } from '../../src/session/project/read-devices.ts';
-import type { Follow } from '../../src/session/runs/start-run.ts';
+import type { Caller } from '../../src/operations/caller.ts';
+import { withDevicePool } from '../../src/operations/caller.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../src/operations/devices/open-devices.ts';
+import { checkOldDevice } from '../../src/operations/migration/check/check-old-device.ts';
+import { migrate } from '../../src/operations/migration/migrate.ts';
+import { retire } from '../../src/operations/migration/retire.ts';
+import { surveyDevice } from '../../src/operations/migration/survey/survey-device.ts';
+import { readDevices } from '../../src/operations/project/read-devices.ts';
+import type { Follow } from '../../src/operations/runs/start-run.ts';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
 import { listKeys, makeKey, refOf } from '../support/pkcs11/pkcs11-devices.ts';
 

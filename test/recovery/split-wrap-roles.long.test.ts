@@ -3,7 +3,7 @@
  * right to unwrap.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyRecord } from '../../src/keys/key-record.ts';
+import type { KeyRecord } from '../../src/primitives/keys/key-record.ts';
 import { ClusterFixture } from '../support/cloudhsm/cluster-run-fixture.ts';
 
 const ROLES = {

@@ -19,7 +19,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ORIGIN, objectTypeName } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { decodeWrappedObject, openCcm } from '../../src/adapters/yubihsm/wire/wrapped-object.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
-import { Secret } from '../../src/keys/secret.ts';
+import { Secret } from '../../src/primitives/keys/secret.ts';
 import type { StoredObject } from '../../src/simulators/yubihsm/device-state.ts';
 import type { RunResult } from '../../src/workflows/engine.ts';
 import { type OpenedDevices, openedDevices } from '../support/engine/engine-fixture.ts';

@@ -2,9 +2,9 @@
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { requestIn } from '../../src/device/certificate-files.ts';
-import { pemBlock } from '../../src/encoding/pem.ts';
-import type { RequestInfo } from '../../src/formats/certificates/certificate-request.ts';
-import { readExtension } from '../../src/formats/certificates/extensions.ts';
+import { pemBlock } from '../../src/primitives/encoding/pem.ts';
+import type { RequestInfo } from '../../src/primitives/formats/certificates/certificate-request.ts';
+import { readExtension } from '../../src/primitives/formats/certificates/extensions.ts';
 import { issueCertificate, nameOf, validityOf } from '../../src/simulators/issue-certificate.ts';
 import type { Device, Fixture } from './fixture.ts';
 import { originOf } from './themes.ts';

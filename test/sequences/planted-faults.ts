@@ -143,7 +143,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'check clears every key',
     replacements: [
       atStartOf(
-        'migration/check/check-device.js',
+        'operations/migration/check/check-device.js',
         'async judgeKey(record, certificates)',
         "return { finding: 'same', reason: '' };",
       ),
@@ -153,7 +153,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the overview does not mention files that only an old key reads',
-    replacements: [['standing/open-objects.js', "openData: objectionOf('open-data'),", '']],
+    replacements: [['operations/status/open-objects.js', "openData: objectionOf('open-data'),", '']],
     sequence: { theme: 'data', victim: 'fixed-hmac', start: 2, steps: ['rollback reencrypt-data', STEP_1] },
     violation: /^false-overview/,
   },

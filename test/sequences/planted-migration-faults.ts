@@ -4,7 +4,7 @@ import { STEP_1 } from './pinned-sequences.ts';
 import { atStartOf, type PlantedFault, UNREADABLE_FILE } from './planted-faults.ts';
 import { MIGRATE_ALL } from './themes.ts';
 
-const LEDGER = 'ledger/ledger.js';
+const LEDGER = 'records/ledger/ledger.js';
 const IMPORTS = 'gate/service-imports.js';
 const APPLICATIONS = 'gate/needs/applications.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
@@ -18,7 +18,7 @@ const NO_NEW_NAMES = atStartOf(
   'return files;',
 );
 const NO_MOVED_MANIFEST: Replacement = [
-  'session/project/read-ledger.js',
+  'operations/project/read-ledger.js',
   'job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files))',
   'undefined',
 ];
@@ -140,7 +140,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a decision covers an object whose content has changed',
-    replacements: [atStartOf('ledger/decisions.js', 'async #covers(spellings, contentsWith)', 'return true;')],
+    replacements: [atStartOf('records/ledger/decisions.js', 'async #covers(spellings, contentsWith)', 'return true;')],
     sequence: { theme: 'lists', victim: 'aes', start: 4, steps: ['change secret', 'check'] },
     violation: /^false-clearance: payments-\w+ is only on the old device/,
   },

@@ -1,7 +1,7 @@
 /** The shipped playbooks of the life cycle, each with the arguments that an operator gives it at a fixture. */
 import { createPublicKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { addressFingerprint } from '../../src/keys/address-fingerprint.ts';
+import { addressFingerprint } from '../../src/primitives/keys/address-fingerprint.ts';
 import { CERTIFICATES } from './certificates.ts';
 import type { Fixture } from './fixture.ts';
 import type { Home } from './history.ts';

@@ -2,7 +2,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pemBlock } from '../../src/encoding/pem.ts';
+import { pemBlock } from '../../src/primitives/encoding/pem.ts';
 import { KeyStore } from '../../src/simulators/kms/key-store.ts';
 import { StateFile } from '../../src/simulators/state-file.ts';
 import { type EngineKey, TransitEngine } from '../../src/simulators/vault/transit-engine.ts';

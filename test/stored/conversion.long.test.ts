@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { openSqlite } from '../../src/storage/sqlite.ts';
+import { openSqlite } from '../../src/primitives/storage/sqlite.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { openSample } from '../support/repository/stored-sample.ts';
 

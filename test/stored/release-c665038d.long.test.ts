@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { openSqlite, userVersion } from '../../src/storage/sqlite.ts';
+import { openSqlite, userVersion } from '../../src/primitives/storage/sqlite.ts';
 import { openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const open = (name: string): Promise<StoredSample> => openSample(`c665038d/${name}`);

@@ -3,13 +3,13 @@
  */
 
 import { afterAll, describe, expect, test } from 'vitest';
-import { currentApprovals, readApprovals } from '../../src/approvals/state.ts';
-import { statementText } from '../../src/approvals/statement.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { Entry } from '../../src/journal/entry.ts';
-import type { Journal } from '../../src/journal/journal.ts';
-import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
 import type { Block, Step } from '../../src/playbook/model.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { currentApprovals, readApprovals } from '../../src/records/approvals/state.ts';
+import { statementText } from '../../src/records/approvals/statement.ts';
+import type { Entry } from '../../src/records/journal/entry.ts';
+import type { Journal } from '../../src/records/journal/journal.ts';
+import { createJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import { ApprovalGate, type ApprovalRun, type GateKeeper } from '../../src/workflows/calls/approval-gate.ts';
 import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
 import { Suspension } from '../../src/workflows/calls/suspension.ts';

@@ -3,8 +3,8 @@
  * disk. Then people sign what is still missing, and the run continues from the copy to its end.
  */
 import { afterAll, describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { JournalTuning, OnWrite } from '../../src/journal/sqlite/journal-writer.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { JournalTuning, OnWrite } from '../../src/records/journal/sqlite/journal-writer.ts';
 import type { RunHandle, RunResult } from '../../src/workflows/engine.ts';
 import {
   approvalsAdded,

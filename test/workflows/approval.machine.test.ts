@@ -5,8 +5,8 @@
 import { describe, expect, test } from 'vitest';
 import { getInitialSnapshot, transition } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
-import { type ApprovalMachineEvent, approvalMachine } from '../../src/approvals/state.ts';
-import type { ApprovalRequest } from '../../src/approvals/statement.ts';
+import { type ApprovalMachineEvent, approvalMachine } from '../../src/records/approvals/state.ts';
+import type { ApprovalRequest } from '../../src/records/approvals/statement.ts';
 
 const request = (nonce: string, quorum = 2): ApprovalRequest => ({
   generation: 1,

@@ -3,8 +3,8 @@
  * run lists as its own.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
 import {
   canaryStep,
   eachSteps,

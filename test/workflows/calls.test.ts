@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Reconciliation } from '../../src/device/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
 import type { Playbook, Retry } from '../../src/playbook/model.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import {
   aGate,
   busy,

@@ -1,9 +1,9 @@
 /** Tests how a worker gets the outputs of the `prepare` block. A paused run plays the run of another machine. */
 import { expect, test } from 'vitest';
-import { openRunStore } from '../../src/journal/run-store.ts';
-import type { SharedWork } from '../../src/journal/shared-work.ts';
-import { Ledger } from '../../src/ledger/ledger.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
+import { openRunStore } from '../../src/records/journal/run-store.ts';
+import type { SharedWork } from '../../src/records/journal/shared-work.ts';
+import { Ledger } from '../../src/records/ledger/ledger.ts';
 import { helpRun } from '../../src/workflows/run/help-run.ts';
 import { done, type FakeFixture, fakeFixture, lost, refuse, routePlaybook } from '../support/engine/engine-fakes.ts';
 import { NOBODY } from '../support/engine/engine-harness.ts';

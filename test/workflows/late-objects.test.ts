@@ -3,7 +3,7 @@
  * that it is about.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyRef } from '../../src/keys/key-record.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
 import type { Progress, RunHandle } from '../../src/workflows/engine.ts';
 import {
   done,

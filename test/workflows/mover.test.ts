@@ -1,7 +1,7 @@
 /** Tests the order of items with the same name. A device could not distinguish them if they moved at the same time. */
 import { describe, expect, it } from 'vitest';
-import { createJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
-import type { PlanItem } from '../../src/plan-model/model.ts';
+import { createJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
+import type { PlanItem } from '../../src/records/plans/model.ts';
 import { ItemWaits } from '../../src/workflows/calls/item-waits.ts';
 import { StopSwitch } from '../../src/workflows/calls/stop-switch.ts';
 import { systemClock } from '../../src/workflows/clock.ts';

@@ -4,9 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Finding } from '../../src/device/adapter.ts';
-import { isKeyRef, labelText } from '../../src/keys/key-record.ts';
-
 import type { Expression, Policy } from '../../src/playbook/model.ts';
+import { isKeyRef, labelText } from '../../src/primitives/keys/key-record.ts';
 import {
   aGate,
   canaryStep,

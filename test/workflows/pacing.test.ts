@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ActionSpec } from '../../src/device/action-spec.ts';
 import type { DeviceDescription } from '../../src/device/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import { RateLimiter } from '../../src/workflows/calls/quotas.ts';
 import { backoffMs, TRANSIENT_ATTEMPTS, withRetry } from '../../src/workflows/calls/retry.ts';
 import type { CallClock } from '../../src/workflows/clock.ts';

@@ -1,9 +1,9 @@
 /** Tests values that can be used only once: import parameters and the wrapping key that belongs to them. */
 import { describe, expect, it } from 'vitest';
 import type { ActionResult, Reconciliation } from '../../src/device/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { type KeyRef, labelHex, labelText } from '../../src/keys/key-record.ts';
 import type { Playbook, Step } from '../../src/playbook/model.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { type KeyRef, labelHex, labelText } from '../../src/primitives/keys/key-record.ts';
 import type { EarlierCall } from '../../src/workflows/step/earlier-calls.ts';
 import { ValueChain } from '../../src/workflows/step/expiring-values.ts';
 import { done, fakeFixture, keysNamed, lostReply, type Script, type Told } from '../support/engine/engine-fakes.ts';

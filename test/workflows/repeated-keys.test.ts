@@ -1,6 +1,6 @@
 /** Tests keys that another run creates on the same device, while the first run does not know about that run. */
 import { describe, expect, it } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import { type FakeFixture, fakeFixture, lost, type Script } from '../support/engine/engine-fakes.ts';
 import type { FakeKey } from '../support/engine/fake-device.ts';
 

@@ -1,7 +1,7 @@
 /** Tests the exit code of a run. If several apply, the first one in the order 130, 8, 7, 4, 5, 1 wins. */
 import { describe, expect, it } from 'vitest';
-import type { ErrorCode } from '../../src/errors/codes.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
+import type { ErrorCode } from '../../src/primitives/errors/codes.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import type { RunState } from '../../src/workflows/run/run.machine.ts';
 import type { RunContext } from '../../src/workflows/run/run-context.ts';
 import { resultOf } from '../../src/workflows/run/run-result.ts';

@@ -4,9 +4,9 @@
 import { cp, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import { postToInbox } from '../../src/journal/inbox.ts';
-import { openJournal } from '../../src/journal/sqlite/sqlite-journal.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import { postToInbox } from '../../src/records/journal/inbox.ts';
+import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts';
 import {
   aGate,
   canaryStep,
@@ -84,7 +84,7 @@ describe('an interrupted run', () => {
       script: {
         'source wrap-key': async () => {
           waiting.open();
-          const { KeyferryError } = await import('../../src/errors/keyferry-error.ts');
+          const { KeyferryError } = await import('../../src/primitives/errors/keyferry-error.ts');
           throw new KeyferryError('device-busy', 'busy');
         },
       },

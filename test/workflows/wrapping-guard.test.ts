@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from 'vitest';
 import type { BoundDevice } from '../../src/device/adapter.ts';
-import { KeyferryError } from '../../src/errors/keyferry-error.ts';
-import type { Entry } from '../../src/journal/entry.ts';
-import type { Journal } from '../../src/journal/journal.ts';
-import type { KeyRef } from '../../src/keys/key-record.ts';
 import type { Playbook } from '../../src/playbook/model.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../src/primitives/keys/key-record.ts';
+import type { Entry } from '../../src/records/journal/entry.ts';
+import type { Journal } from '../../src/records/journal/journal.ts';
 import { type GuardedRun, guardWrappingKeys } from '../../src/workflows/checks/wrapping-guard.ts';
 import { systemClock } from '../../src/workflows/clock.ts';
 import { routePlaybook } from '../support/engine/engine-fakes.ts';

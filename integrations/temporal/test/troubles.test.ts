@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openSqlite } from '../../../src/storage/sqlite.ts';
+import { openSqlite } from '../../../src/primitives/storage/sqlite.ts';
 import { readFleet } from '../src/fleet-file.ts';
 import { type Standing, taskQueueOf, WORKFLOW_TYPE, workflowIdOf } from '../src/protocol.ts';
 import { start } from '../src/start.ts';

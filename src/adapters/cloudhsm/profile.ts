@@ -4,7 +4,7 @@
  * Mastercard/pkcs11-tools MANUAL. "Cakeys" is a third party's measurement of clusters with SDK 5.18
  * (Princemachiavelli/cakeys, profiles/modules/aws-cloudhsm).
  */
-import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
+import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../primitives/formats/encrypted-data/data-cipher.ts';
 import { CKG, CKM } from '../pkcs11/module/constants.ts';
 import { oaepRule, type Pkcs11Profile } from '../pkcs11/profile.ts';
 

@@ -3,8 +3,8 @@
  * programs can use it, and no others.
  */
 import { closeSync, constants, fchmodSync, fchownSync, fstatSync, openSync } from 'node:fs';
-import { systemReason } from '../../storage/read-file.ts';
-import { ignoreFixedMode } from '../../storage/write-file.ts';
+import { systemReason } from '../../primitives/storage/read-file.ts';
+import { ignoreFixedMode } from '../../primitives/storage/write-file.ts';
 import { extendedAttributes } from './extended-attributes.ts';
 import { failure } from './key-file.ts';
 

@@ -2,9 +2,13 @@
  * base64 and base64url differ in two characters, which many short values lack. The other rows of the manifest then
  * show which alphabet the application uses.
  */
-import { orNull } from '../../errors/or-error.ts';
-import { type DataKeyFile, MAX_KEY_BYTES, readDataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
-import { FileNames, listedPath } from '../../storage/file-names.ts';
+import { orNull } from '../../primitives/errors/or-error.ts';
+import {
+  type DataKeyFile,
+  MAX_KEY_BYTES,
+  readDataKeyFile,
+} from '../../primitives/formats/encrypted-data/data-key-file.ts';
+import { FileNames, listedPath } from '../../primitives/storage/file-names.ts';
 import { beginningOf } from './listed/file-form.ts';
 import { originalPath } from './listed/reencrypted-file.ts';
 import { readManifest } from './manifest.ts';

@@ -7,12 +7,12 @@
 import type { ActionResult, Expectation, Forecast, Reconciliation } from '../../device/adapter.ts';
 import { type FileOwner, type FilesConnection, versionOf } from '../../device/built-in/connection.ts';
 import { ABSENT, applied, done } from '../../device/kit/action.ts';
-import { pemBlock } from '../../encoding/pem.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ClearKey } from '../../keys/clear-key.ts';
-import { readRegularFile, systemReason } from '../../storage/read-file.ts';
-import type { WriteOptions } from '../../storage/write-file.ts';
-import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../storage/write-file.ts';
+import { pemBlock } from '../../primitives/encoding/pem.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { ClearKey } from '../../primitives/keys/clear-key.ts';
+import { readRegularFile, systemReason } from '../../primitives/storage/read-file.ts';
+import type { WriteOptions } from '../../primitives/storage/write-file.ts';
+import { isNoSuchFile, removeFile, unfinishedName, writeWholeFile } from '../../primitives/storage/write-file.ts';
 import { exists, failure } from './key-file.ts';
 
 /** Artifacts are smaller than this. An RSA-8192 blob or a PEM file has a few kilobytes. */

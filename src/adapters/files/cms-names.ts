@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { boundDevice } from '../../device/built-in/connection.ts';
 import type { FileReading } from '../../device/built-in/file-record.ts';
 import { byAge, certificatesIn } from '../../device/certificate-files.ts';
+import { refOn } from '../../device/proof/material.ts';
 import { certificatesOfKey } from '../../device/returned-certificates.ts';
-import { contentOf, derElement, TAG } from '../../encoding/der.ts';
-import { orNull } from '../../errors/or-error.ts';
-import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
-import { readExtension } from '../../formats/certificates/extensions.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import { refOn } from '../../proof/material.ts';
+import { contentOf, derElement, TAG } from '../../primitives/encoding/der.ts';
+import { orNull } from '../../primitives/errors/or-error.ts';
+import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
+import { readExtension } from '../../primitives/formats/certificates/extensions.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import { askOnce, type KekRun, kekName } from './keks.ts';
 
 /** RFC 5280 §4.2.1.2. */

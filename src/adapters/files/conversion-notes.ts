@@ -5,12 +5,12 @@
 import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { orNull } from '../../errors/or-error.ts';
-import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { GUESS_NOTE } from '../../storage/guessed-letters.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { orNull } from '../../primitives/errors/or-error.ts';
+import { isEnvelopedData } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { GUESS_NOTE } from '../../primitives/storage/guessed-letters.ts';
 import { Alphabets, fitsBothAlphabets, peekDataKey } from './alphabets.ts';
 import { extendedAttributes } from './extended-attributes.ts';
 import { beginningOf } from './listed/file-form.ts';

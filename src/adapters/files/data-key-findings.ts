@@ -2,18 +2,18 @@
 import type { Finding } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
-import { canChangeTo } from '../../formats/encrypted-data/cms-recipient.ts';
-import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
-import type { DataKeyFile } from '../../formats/encrypted-data/data-key-file.ts';
+import { canChangeTo } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
+import { dataKeyAlgorithm } from '../../primitives/formats/encrypted-data/data-key.ts';
+import type { DataKeyFile } from '../../primitives/formats/encrypted-data/data-key-file.ts';
 import {
   containsIv,
   IV_INSIDE,
   mayBeSeveralKeys,
   paddingAdvice,
   SEVERAL_KEYS,
-} from '../../formats/encrypted-data/layout-signs.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
-import { isWrappedKey, type WrappedKey } from '../../keys/wrapped-key.ts';
+} from '../../primitives/formats/encrypted-data/layout-signs.ts';
+import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
+import { isWrappedKey, type WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { whyRightsAreLost } from './access-rights.ts';
 import { newRecipient } from './cms-names.ts';
 import { cmsRefusal, DATA_KEY_NAMES, dataKeyFile, unknownAlgorithm } from './data-key-source.ts';

@@ -3,10 +3,14 @@
 import type { Finding, Outputs } from '../../device/adapter.ts';
 import { type Encryption, hasRecordedName } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isEnvelopedData } from '../../formats/encrypted-data/cms-recipient.ts';
-import { DATA_CIPHERS, newIv } from '../../formats/encrypted-data/data-cipher.ts';
-import { DATA_KEY_ALGORITHMS, dataKeyAlgorithm, lengthProblem } from '../../formats/encrypted-data/data-key.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isEnvelopedData } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
+import { DATA_CIPHERS, newIv } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import {
+  DATA_KEY_ALGORITHMS,
+  dataKeyAlgorithm,
+  lengthProblem,
+} from '../../primitives/formats/encrypted-data/data-key.ts';
 import {
   behindIv,
   type DataKeyFile,
@@ -14,13 +18,13 @@ import {
   HEAD_BYTES,
   readDataKeyFile,
   wholeFile,
-} from '../../formats/encrypted-data/data-key-file.ts';
-import { BY_APPLICATION } from '../../formats/encrypted-data/layout-signs.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
-import { oaepCapacity } from '../../keys/wrap-mechanism.ts';
-import type { WrappedKey } from '../../keys/wrapped-key.ts';
-import { suggestion } from '../../schema/nearest.ts';
-import { readRegularFile, statIfThere } from '../../storage/read-file.ts';
+} from '../../primitives/formats/encrypted-data/data-key-file.ts';
+import { BY_APPLICATION } from '../../primitives/formats/encrypted-data/layout-signs.ts';
+import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
+import { oaepCapacity } from '../../primitives/keys/wrap-mechanism.ts';
+import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
+import { suggestion } from '../../primitives/schema/nearest.ts';
+import { readRegularFile, statIfThere } from '../../primitives/storage/read-file.ts';
 import { Alphabets, fitsBothAlphabets } from './alphabets.ts';
 import { recipientNames } from './cms-names.ts';
 import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';

@@ -12,11 +12,11 @@ import {
 } from '../../device/built-in/file-record.ts';
 import type { Cells, OpenDevices } from '../../device/built-in/file-states.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { readIfThere, refOn } from '../../proof/material.ts';
-import { statIfThere } from '../../storage/read-file.ts';
-import { nameProblem } from '../../storage/write-file.ts';
+import { readIfThere, refOn } from '../../device/proof/material.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../primitives/keys/wrapped-key.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
+import { nameProblem } from '../../primitives/storage/write-file.ts';
 import { whyOtherRecipient } from './cms-names.ts';
 import type { KekRun } from './keks.ts';
 import { isFile } from './listed/found-file.ts';

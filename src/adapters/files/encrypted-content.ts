@@ -15,9 +15,9 @@ import {
   type PieceRequest,
   type PieceResult,
 } from '../../device/kit/file-pieces.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 
 /** Describes the encryption of a file, with the key and its device. */
 export interface ContentKey {

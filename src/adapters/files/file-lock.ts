@@ -10,11 +10,11 @@ import { constants, linkSync, rmSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FileServices } from '../../device/built-in/connection.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { operatorError } from '../../errors/or-error.ts';
-import { type Lock, retryLock } from '../../storage/lock.ts';
-import { statIfThere } from '../../storage/read-file.ts';
-import { createPrivateFile } from '../../storage/write-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { type Lock, retryLock } from '../../primitives/storage/lock.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
+import { createPrivateFile } from '../../primitives/storage/write-file.ts';
 import { failure } from './key-file.ts';
 import { resultPath } from './listed/reencrypted-file.ts';
 

@@ -3,7 +3,7 @@
 import type { KekFacts } from '../../device/abilities.ts';
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
-import { type KeyRecord, type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
+import { type KeyRecord, type KeyRef, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 
 export type KekRun = Pick<FilesConnection, 'devices' | 'keys' | 'certificateFolders' | 'fileStates'>;
 

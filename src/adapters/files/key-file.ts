@@ -6,11 +6,11 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, lstat, open, rm } from 'node:fs/promises';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey, isClearMethod } from '../../keys/clear-key.ts';
-import { sameFingerprint } from '../../keys/fingerprint.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import { isNoSuchFile, unfinishedName } from '../../storage/write-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { CLEAR_KEY_TYPES, ClearKey, fingerprintClearKey, isClearMethod } from '../../primitives/keys/clear-key.ts';
+import { sameFingerprint } from '../../primitives/keys/fingerprint.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import { isNoSuchFile, unfinishedName } from '../../primitives/storage/write-file.ts';
 
 /**
  * Rejects unless the file still holds the imported key and the device has this key now. The file may be the only copy

@@ -1,7 +1,7 @@
 /** Loads the C library of Linux, for the system calls on files that Node.js lacks. */
 import { getSystemErrorName } from 'node:util';
 import type * as Koffi from 'koffi';
-import { configureKoffi, loadKoffi } from '../../storage/koffi-settings.ts';
+import { configureKoffi, loadKoffi } from '../../primitives/storage/koffi-settings.ts';
 
 export interface Libc {
   /** Takes a prototype in C. Throws if the library has no such function. */

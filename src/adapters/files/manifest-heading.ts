@@ -5,8 +5,8 @@
 import { statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { ROW_COLUMNS } from '../../device/built-in/built-ins.ts';
-import { nearest } from '../../schema/nearest.ts';
-import type { Cell } from '../../storage/csv.ts';
+import { nearest } from '../../primitives/schema/nearest.ts';
+import type { Cell } from '../../primitives/storage/csv.ts';
 
 export const columnName = (title: string): string => title.toLowerCase().replaceAll(/[ _]+/g, '-');
 

@@ -2,8 +2,13 @@
 import { readdirSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import type { ManifestRow } from '../../device/built-in/described-files.ts';
-import { addTo } from '../../lists-by-key.ts';
-import { type GuessedName, GuessedNames, hasGuessedLetter, SAVE_AS_UTF8 } from '../../storage/guessed-letters.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import {
+  type GuessedName,
+  GuessedNames,
+  hasGuessedLetter,
+  SAVE_AS_UTF8,
+} from '../../primitives/storage/guessed-letters.ts';
 
 /** Returns the first doubt as a part of a sentence, or null. Only the folders can confirm a guess, for paths. */
 export function doubtAboutLetters(rows: readonly ManifestRow[], manifest: string): string | null {

@@ -6,14 +6,14 @@
 import { basename } from 'node:path';
 import { ROW_COLUMNS } from '../../device/built-in/built-ins.ts';
 import type { ManifestRow } from '../../device/built-in/described-files.ts';
-import { hexDigits } from '../../encoding/hex.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { Problems, summarise } from '../../errors/problems.ts';
-import { ENCODINGS, encodingIn } from '../../formats/encrypted-data/data-key-file.ts';
-import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../storage/csv.ts';
-import { readNamedFile } from '../../storage/read-file.ts';
-import { csvTable } from '../../storage/table.ts';
-import { decodeList } from '../../storage/text.ts';
+import { hexDigits } from '../../primitives/encoding/hex.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Problems, summarise } from '../../primitives/errors/problems.ts';
+import { ENCODINGS, encodingIn } from '../../primitives/formats/encrypted-data/data-key-file.ts';
+import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../primitives/storage/csv.ts';
+import { readNamedFile } from '../../primitives/storage/read-file.ts';
+import { csvTable } from '../../primitives/storage/table.ts';
+import { decodeList } from '../../primitives/storage/text.ts';
 import { columnName, isComment, looksLikeRow, meantColumn } from './manifest-heading.ts';
 import { doubtAboutLetters } from './manifest-letters.ts';
 

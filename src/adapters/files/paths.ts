@@ -3,7 +3,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Finding } from '../../device/adapter.ts';
 import { block } from '../../device/kit/action.ts';
-import { nameProblem } from '../../storage/write-file.ts';
+import { nameProblem } from '../../primitives/storage/write-file.ts';
 
 export async function canAccess(path: string, mode: number, kind: 'file' | 'folder'): Promise<boolean> {
   try {

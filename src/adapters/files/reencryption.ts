@@ -10,12 +10,17 @@ import type { FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import { recordedKey } from '../../device/built-in/file-record.ts';
 import type { OpenDevices } from '../../device/built-in/file-states.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { beginsWithIv, looksRandom, newIv, requireIvLength } from '../../formats/encrypted-data/data-cipher.ts';
-import { BY_APPLICATION, beginsWithNoise } from '../../formats/encrypted-data/layout-signs.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import { syncFolder } from '../../storage/disk-sync.ts';
-import { statIfThere } from '../../storage/read-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import {
+  beginsWithIv,
+  looksRandom,
+  newIv,
+  requireIvLength,
+} from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import { BY_APPLICATION, beginsWithNoise } from '../../primitives/formats/encrypted-data/layout-signs.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import { syncFolder } from '../../primitives/storage/disk-sync.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
 import { copyRights } from './access-rights.ts';
 import { type ContentKey, contentDigest, copyContent, openFileOf } from './encrypted-content.ts';
 import { extendedAttributes } from './extended-attributes.ts';

@@ -4,9 +4,13 @@ import { open } from 'node:fs/promises';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import type { FilesConnection } from '../../device/built-in/connection.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
-import { charactersOf, isPrintable, LEAST_TEXT_BYTES } from '../../encoding/text-form.ts';
-import { DATA_CIPHERS, type DataCipherName, GCM_TAG_BYTES } from '../../formats/encrypted-data/data-cipher.ts';
-import { BY_APPLICATION, containsIv, IV_INSIDE } from '../../formats/encrypted-data/layout-signs.ts';
+import { charactersOf, isPrintable, LEAST_TEXT_BYTES } from '../../primitives/encoding/text-form.ts';
+import {
+  DATA_CIPHERS,
+  type DataCipherName,
+  GCM_TAG_BYTES,
+} from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import { BY_APPLICATION, containsIv, IV_INSIDE } from '../../primitives/formats/encrypted-data/layout-signs.ts';
 import {
   isKeyRef,
   type KeyAttributes,
@@ -15,8 +19,8 @@ import {
   type KeyType,
   labelText,
   locatorName,
-} from '../../keys/key-record.ts';
-import { statIfThere } from '../../storage/read-file.ts';
+} from '../../primitives/keys/key-record.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
 import { whyRightsAreLost } from './access-rights.ts';
 import { unknownAlgorithm } from './data-key-source.ts';
 import { earlierFindings, rowIn } from './earlier-result.ts';

@@ -3,10 +3,10 @@ import { statSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { ManifestRow, SourceFile } from '../../device/built-in/described-files.ts';
-import { namesAndMore } from '../../encoding/wording.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { FileNames, formOf } from '../../storage/file-names.ts';
-import { systemReason } from '../../storage/read-file.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { FileNames, formOf } from '../../primitives/storage/file-names.ts';
+import { systemReason } from '../../primitives/storage/read-file.ts';
 import { readManifest, shownCell } from './manifest.ts';
 
 /** After so many files, the progress is shown and Ctrl-C gets its turn. */

@@ -3,9 +3,9 @@ import { renameSync, statSync } from 'node:fs';
 import { link, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FileMark } from '../../device/built-in/file-record.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { syncFolder } from '../../storage/disk-sync.ts';
-import { statIfThere } from '../../storage/read-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { syncFolder } from '../../primitives/storage/disk-sync.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
 import { copyRightsAt } from './access-rights.ts';
 import { isFile } from './listed/found-file.ts';
 

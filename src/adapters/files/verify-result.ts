@@ -3,8 +3,8 @@
 import type { FileReading } from '../../device/built-in/file-record.ts';
 import type { ListedRow, OpenDevices } from '../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { dataKeyAlgorithm } from '../../formats/encrypted-data/data-key.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { dataKeyAlgorithm } from '../../primitives/formats/encrypted-data/data-key.ts';
 import { ListedFileOwner } from './listed/owner.ts';
 import { proveResult, tryKey } from './listed/result-proof.ts';
 

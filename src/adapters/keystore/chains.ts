@@ -3,11 +3,11 @@
 import type { X509Certificate } from 'node:crypto';
 import { ownersAmong } from '../../device/certificate-owners.ts';
 import type { StoredObject } from '../../device/store/key-store.ts';
-import { namesAndMore } from '../../encoding/wording.ts';
-import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
-import type { Certificates } from '../../formats/certificates/certificates.ts';
-import { labelHex, readable } from '../../keys/key-record.ts';
-import { addTo, groupBy } from '../../lists-by-key.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
+import type { Certificates } from '../../primitives/formats/certificates/certificates.ts';
+import { labelHex, readable } from '../../primitives/keys/key-record.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
 import type { NamedCertificate } from './contents.ts';
 import { type HeldKey, keyIdentifier } from './file-keys.ts';
 

@@ -1,7 +1,7 @@
 /** The contents of a keystore file, whatever its format, and the errors with which its readers refuse a file. */
 import { createPublicKey, createSecretKey, type KeyObject, type X509Certificate } from 'node:crypto';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readable, type Usage } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { readable, type Usage } from '../../primitives/keys/key-record.ts';
 
 export interface Entry {
   readonly alias: string | undefined;

@@ -2,10 +2,10 @@
 import { createHash, type KeyObject } from 'node:crypto';
 import { parse } from 'node:path';
 import type { StoredKey } from '../../device/store/key-store.ts';
-import { contentOf, elementsOf } from '../../encoding/der.ts';
-import { ecFromSpki } from '../../keys/curve.ts';
-import { readable, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
-import { CURVE_PARAMETERS, kindOnCurve, SECRET_BYTES } from '../../keys/key-types.ts';
+import { contentOf, elementsOf } from '../../primitives/encoding/der.ts';
+import { ecFromSpki } from '../../primitives/keys/curve.ts';
+import { readable, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS, kindOnCurve, SECRET_BYTES } from '../../primitives/keys/key-types.ts';
 import type { Entry } from './contents.ts';
 import { isMultiPrime, spkiOf } from './private-keys.ts';
 import type { KeystoreFile } from './read-keystore.ts';

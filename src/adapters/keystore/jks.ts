@@ -1,6 +1,6 @@
 /** Reads JKS, the older format of Java. Its only specification is OpenJDK's JavaKeyStore.java and KeyProtector.java. */
 import { createHash, X509Certificate } from 'node:crypto';
-import { contentOf, elementsOf } from '../../encoding/der.ts';
+import { contentOf, elementsOf } from '../../primitives/encoding/der.ts';
 import {
   type Contents,
   damaged,

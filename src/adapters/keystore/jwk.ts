@@ -1,9 +1,9 @@
 /** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
 
 import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
-import { readHash } from '../../keys/hmac-hash.ts';
-import type { Usage } from '../../keys/key-record.ts';
-import { SECRET_BYTES } from '../../keys/key-types.ts';
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import type { Usage } from '../../primitives/keys/key-record.ts';
+import { SECRET_BYTES } from '../../primitives/keys/key-types.ts';
 import {
   type Contents,
   damaged,

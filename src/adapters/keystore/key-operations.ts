@@ -12,9 +12,9 @@ import {
 } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ProbeMethod, StoredKey } from '../../device/store/key-store.ts';
-import { wrapKw, wrapKwp } from '../../keys/aes-key-wrap.ts';
-import { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from '../../keys/fingerprint.ts';
-import { WRAP_MECHANISMS, type WrapMechanism } from '../../keys/wrap-mechanism.ts';
+import { wrapKw, wrapKwp } from '../../primitives/keys/aes-key-wrap.ts';
+import { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from '../../primitives/keys/fingerprint.ts';
+import { WRAP_MECHANISMS, type WrapMechanism } from '../../primitives/keys/wrap-mechanism.ts';
 import { wiping } from './contents.ts';
 import type { HeldKey } from './file-keys.ts';
 import { spkiOf } from './private-keys.ts';

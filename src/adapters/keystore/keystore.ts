@@ -2,9 +2,9 @@
 import { createCipheriv, createHash } from 'node:crypto';
 import { basename } from 'node:path';
 import type { KeyStore, ProbeMethod, StoredObject, StoreFacts } from '../../device/store/key-store.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { EcbSample } from '../../keys/fingerprint.ts';
-import { type Locator, labelHex, readable } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { EcbSample } from '../../primitives/keys/fingerprint.ts';
+import { type Locator, labelHex, readable } from '../../primitives/keys/key-record.ts';
 import { Chains, inWords } from './chains.ts';
 import type { Extra } from './contents.ts';
 import { type HeldKey, keyIdentifier, keysOf } from './file-keys.ts';

@@ -1,11 +1,11 @@
 /** Reads PEM (RFC 7468) with any keys and certificates, also of OpenSSH, and one key in DER or bare base64. */
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { elementsOf } from '../../encoding/der.ts';
-import { PEM_LABEL } from '../../encoding/pem.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import { certificatesOfPkcs7 } from '../../formats/certificates/pkcs7.ts';
-import { pemFrom, textFrom } from '../../storage/read-file.ts';
+import { elementsOf } from '../../primitives/encoding/der.ts';
+import { PEM_LABEL } from '../../primitives/encoding/pem.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { certificatesOfPkcs7 } from '../../primitives/formats/certificates/pkcs7.ts';
+import { pemFrom, textFrom } from '../../primitives/storage/read-file.ts';
 import {
   type Contents,
   damaged,

@@ -1,7 +1,7 @@
 /** Loads private keys, and checks that their parts belong together. */
 import { createPrivateKey, createPublicKey, type JsonWebKey, type KeyObject, sign, verify } from 'node:crypto';
-import { contentOf, elementsOf, TAG } from '../../encoding/der.ts';
-import { PROBE_MESSAGE } from '../../keys/fingerprint.ts';
+import { contentOf, elementsOf, TAG } from '../../primitives/encoding/der.ts';
+import { PROBE_MESSAGE } from '../../primitives/keys/fingerprint.ts';
 import { damaged, quoted, unreadable, wiping } from './contents.ts';
 
 /** The identifiers of RSA, RSA-PSS, DSA, P-256, secp256k1, P-384, P-521 and the curves of RFC 8410, in hex. */

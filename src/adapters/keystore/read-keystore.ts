@@ -1,9 +1,9 @@
 /** Reads a keystore file. The content shows its format, because names such as `.keystore` and `.key` do not. */
 import { createHash } from 'node:crypto';
-import { contentLines } from '../../encoding/text-form.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { readNamedFile, textFrom } from '../../storage/read-file.ts';
-import { requireTrustworthy } from '../../storage/trusted-file.ts';
+import { contentLines } from '../../primitives/encoding/text-form.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { readNamedFile, textFrom } from '../../primitives/storage/read-file.ts';
+import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
 import { type Contents, damaged, type Passwords, quoted, unreadable, wiping } from './contents.ts';
 import { readJks } from './jks.ts';
 import { readJwk } from './jwk.ts';

@@ -1,6 +1,6 @@
 /** Recognises the key files that keyferry does not read, and says how to convert each. */
-import { quoted as shellWord } from '../../encoding/shell-word.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import { quoted as shellWord } from '../../primitives/encoding/shell-word.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { unreadable } from './contents.ts';
 
 /** The tag and the length of an ASN.1 SEQUENCE, in hex. */

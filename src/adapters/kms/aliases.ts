@@ -8,7 +8,7 @@ import type { HasAliases } from '../../device/abilities.ts';
 import type { OutputSpec } from '../../device/action-spec.ts';
 import type { Finding } from '../../device/adapter.ts';
 import { permanent } from '../../device/kit/arguments.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
 

@@ -7,8 +7,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { actionsOver } from '../../device/kit/action.ts';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { SdkError } from './error-meanings.ts';
 import { isForeignAnswer } from './error-meanings.ts';
 import { asKmsError, clockProblem, isDenied, isNamed } from './errors.ts';

@@ -2,11 +2,11 @@
 
 import type { BlockCause } from '../../device/kit/action.ts';
 import { isLater } from '../../device/kit/check-arguments.ts';
-import { partitionOf } from '../../encoding/aws-partitions.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { KMS_HASHES } from '../../keys/hmac-hash.ts';
-import { labelText } from '../../keys/key-record.ts';
-import { ANYTHING, type LastingArgsOf, object, optional } from '../../schema/shape.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { KMS_HASHES } from '../../primitives/keys/hmac-hash.ts';
+import { labelText } from '../../primitives/keys/key-record.ts';
+import { ANYTHING, type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
 import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './actions/arguments.ts';
 import type { KmsConnection } from './connection.ts';
 import { hmacSpecOfCopy, isHmacSource } from './hmac-keys.ts';

@@ -4,7 +4,7 @@
  * use already.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import type { Creation } from './creation.ts';
 import { isNamed } from './errors.ts';

@@ -7,7 +7,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding } from '../../device/adapter.ts';
 import { block, note } from '../../device/kit/action.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { currentExpiry } from './expiry.ts';
 import { inWords } from './locate.ts';

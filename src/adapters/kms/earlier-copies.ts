@@ -4,8 +4,8 @@
  * decision and move the alias to a key that nobody asked for.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRef, Locator, RecordedKey } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRef, Locator, RecordedKey } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import type { CatalogEntry } from './key-catalog.ts';
 import { isPendingDeletion, isReplica, labelOf, locatorOf } from './key-model.ts';

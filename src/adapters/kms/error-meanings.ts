@@ -4,7 +4,7 @@
  * counts too.
  */
 import { PROXY_FAILED, PROXY_HINT } from '../../device/kit/proxy.ts';
-import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
+import type { ErrorCode, ErrorScope } from '../../primitives/errors/codes.ts';
 
 export interface Meaning {
   readonly code: ErrorCode;

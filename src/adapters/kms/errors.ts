@@ -2,7 +2,7 @@
  * Turns errors of KMS, the SDK and the network into KeyferryErrors. `outcome` says what happened in KMS: if the reply
  * to a changing call is lost, the outcome is `unknown`.
  */
-import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
+import { type CallOutcome, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import {
   AWAY,
   CONNECTION_ENDED,

@@ -3,7 +3,7 @@
  * most 365 days and whole seconds.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { hasMaterial } from './key-model.ts';
 
 const UNIT_MS: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -5,7 +5,12 @@
 
 import { createPublicKey } from 'node:crypto';
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type Fingerprint, type FingerprintMethod, fingerprintOf, PROBE_MESSAGE } from '../../keys/fingerprint.ts';
+import {
+  type Fingerprint,
+  type FingerprintMethod,
+  fingerprintOf,
+  PROBE_MESSAGE,
+} from '../../primitives/keys/fingerprint.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
 import { isPendingDeletion } from './key-model.ts';

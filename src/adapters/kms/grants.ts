@@ -1,6 +1,6 @@
 /** Creates and revokes temporary grants, with which another principal may use a KMS key. */
 import type { GrantOperation } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
 

@@ -1,6 +1,6 @@
 /** Chooses the key spec for the copy or successor of an HMAC key. The spec fixes the hash for ever. */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type Difference, FIXED_HASH, keyDifference } from '../../keys/differences.ts';
+import { type Difference, FIXED_HASH, keyDifference } from '../../primitives/keys/differences.ts';
 import {
   HASH_SETTINGS,
   hashInWords,
@@ -13,8 +13,8 @@ import {
   type NamedHash,
   namedHash,
   readHash,
-} from '../../keys/hmac-hash.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+} from '../../primitives/keys/hmac-hash.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import { type ImportableSpec, importableSpec } from './key-model.ts';
 import { type Derivation, derive, noValue, specMismatch } from './routes.ts';
 

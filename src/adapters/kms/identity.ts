@@ -5,8 +5,8 @@
  */
 import type { AliasListEntry } from '@aws-sdk/client-kms';
 import type { Trust } from '../../device/adapter.ts';
-import { partitionOf } from '../../encoding/aws-partitions.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isForeignAnswer, isLackingOperation } from './error-meanings.ts';
 import { asKmsError } from './errors.ts';
 import { type OperationName, type Output, UNKNOWN_KEY_ID } from './operations.ts';

@@ -1,10 +1,10 @@
 /** The ImportKeyMaterial call that all import actions share, and the checks before it. */
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { hasHmacType } from '../../keys/allowed-losses.ts';
-import type { ImportParameters } from '../../keys/import-parameters.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import type { WrappedKey } from '../../keys/wrapped-key.ts';
+import { hasHmacType } from '../../primitives/keys/allowed-losses.ts';
+import type { ImportParameters } from '../../primitives/keys/import-parameters.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import type { KmsConnection } from './connection.ts';
 import { specModel } from './key-model.ts';
 import { inWords, keyIdOf } from './locate.ts';

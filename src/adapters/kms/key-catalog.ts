@@ -6,7 +6,7 @@
  */
 import type { AliasListEntry, KeyMetadata } from '@aws-sdk/client-kms';
 import { inParallel } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isDenied, isNamed } from './errors.ts';
 import { ATTEMPT_TAG, fromTagList, SOURCE_TAG, type Tags } from './key-tags.ts';
 import type { Input, OperationName, Output } from './operations.ts';

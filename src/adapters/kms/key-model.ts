@@ -15,8 +15,8 @@ import {
   labelText,
   NAMED_CURVES,
   type NamedCurve,
-} from '../../keys/key-record.ts';
-import { KMS_USAGES } from '../../keys/kms-usage.ts';
+} from '../../primitives/keys/key-record.ts';
+import { KMS_USAGES } from '../../primitives/keys/kms-usage.ts';
 import { isInChina } from './identity.ts';
 import { LABEL_TAG, type Tags } from './key-tags.ts';
 

@@ -1,5 +1,5 @@
 /** Writes the key policy for a KMS key, and finds errors in the policies that playbooks bring. */
-import { partitionOf } from '../../encoding/aws-partitions.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
 import type { ImportableSpec, KeyUsage } from './key-model.ts';
 
 export interface PolicyPeople {

@@ -5,7 +5,7 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import type { Tag } from '@aws-sdk/client-kms';
-import { type KeyRef, labelText, locatorName } from '../../keys/key-record.ts';
+import { type KeyRef, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 
 /** The mark of a CreateKey call: the value of `newMark`. The journal stores it before the call. */
 export const ATTEMPT_TAG = 'keyferry:attempt';

@@ -1,6 +1,6 @@
 /** Finds the KMS key for a locator. Only the account, the region and the key id count; labels are for people. */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type KeyRef, type Locator, labelText } from '../../keys/key-record.ts';
+import { type KeyRef, type Locator, labelText } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { locatorOf } from './key-model.ts';
 

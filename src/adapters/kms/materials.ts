@@ -1,6 +1,6 @@
 /** The key materials of a KMS key: their ids, and how they are listed and deleted. */
 import type { KeyMetadata, RotationsListEntry } from '@aws-sdk/client-kms';
-import type { KeyRef } from '../../keys/key-record.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { isDenied } from './errors.ts';
 import { hasMaterial, isPendingDeletion, modelOf } from './key-model.ts';

@@ -1,5 +1,5 @@
 /** Finds out which permissions the caller lacks that keyferry needs on AWS KMS. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import { isNamed } from './errors.ts';
 import { type Input, type OperationName, UNKNOWN_KEY_ID } from './operations.ts';

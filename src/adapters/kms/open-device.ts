@@ -26,10 +26,10 @@ import { type Arguments, block, markerOf, type Source } from '../../device/kit/a
 import { proxyOf } from '../../device/kit/proxy.ts';
 import { readText } from '../../device/kit/setting-values.ts';
 import type { Surroundings } from '../../device/twin.ts';
-import { namesAndMore } from '../../encoding/wording.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator, labelHex } from '../../keys/key-record.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint, FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator, labelHex } from '../../primitives/keys/key-record.ts';
 import { KMS_ACTIONS } from './actions/actions.ts';
 import { showsAliases } from './aliases.ts';
 import { KmsConnection } from './connection.ts';

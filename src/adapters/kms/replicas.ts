@@ -4,9 +4,9 @@
  * https://docs.aws.amazon.com/kms/latest/developerguide/multi-region-keys-replicate.html
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { partitionOf } from '../../encoding/aws-partitions.ts';
-import { afterChange } from '../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
+import { afterChange } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { isPendingDeletion, withSpec } from './key-model.ts';
 import { asTagList, GIVEN_UP_TAG, type Tags } from './key-tags.ts';

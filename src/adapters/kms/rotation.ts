@@ -7,8 +7,8 @@
  * https://docs.aws.amazon.com/kms/latest/developerguide/rotate-keys.html#multi-region-rotate
  */
 import type { KeyMetadata, RotationsListEntry } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type KeyRef, labelText } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import { isPendingDeletion, isReplica } from './key-model.ts';
 import { describeKey } from './locate.ts';

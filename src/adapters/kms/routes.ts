@@ -7,12 +7,12 @@
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
 import { blockMechanism, type Finding } from '../../device/adapter.ts';
 import { type BlockCause, block } from '../../device/kit/action.ts';
-import { hasHmacType } from '../../keys/allowed-losses.ts';
-import { readHash } from '../../keys/hmac-hash.ts';
-import type { ImportParametersFields } from '../../keys/import-parameters.ts';
-import type { KeyRef, NamedCurve } from '../../keys/key-record.ts';
-import { CURVE_BY_BITS } from '../../keys/key-types.ts';
-import { oaepCapacity, WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
+import { hasHmacType } from '../../primitives/keys/allowed-losses.ts';
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import type { ImportParametersFields } from '../../primitives/keys/import-parameters.ts';
+import type { KeyRef, NamedCurve } from '../../primitives/keys/key-record.ts';
+import { CURVE_BY_BITS } from '../../primitives/keys/key-types.ts';
+import { oaepCapacity, WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
 import { isInChina } from './identity.ts';
 import { type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel, usagesOf } from './key-model.ts';
 

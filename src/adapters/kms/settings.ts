@@ -6,8 +6,8 @@
 import type { Capabilities, DeviceSettings, OpenContext } from '../../device/adapter.ts';
 import { PROXY_SETTING } from '../../device/kit/proxy.ts';
 import { readNumber, readText, type Values } from '../../device/kit/setting-values.ts';
-import { parseDuration } from '../../schema/duration.ts';
-import { type Field, type ObjectShape, optional, required } from '../../schema/shape.ts';
+import { parseDuration } from '../../primitives/schema/duration.ts';
+import { type Field, type ObjectShape, optional, required } from '../../primitives/schema/shape.ts';
 import type { Settle } from './connection.ts';
 import { THROTTLING } from './error-meanings.ts';
 

@@ -6,8 +6,8 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { inParallel } from '../../device/in-parallel.ts';
 import type { KmsKeySurroundings, Surroundings } from '../../device/twin.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { addTo } from '../../lists-by-key.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
 import type { KmsConnection } from './connection.ts';
 import { isDenied } from './errors.ts';
 import { isPendingDeletion } from './key-model.ts';

@@ -1,5 +1,5 @@
 /** Writes the operations of KMS to the trace. */
-import { publicFields, type TraceFields, traced } from '../../storage/trace.ts';
+import { publicFields, type TraceFields, traced } from '../../primitives/storage/trace.ts';
 
 /** The trace shows only these fields. Policies, tokens, tag values and encryption contexts may contain secrets. */
 const PUBLIC_FIELDS: ReadonlySet<string> = new Set([

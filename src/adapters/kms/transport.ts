@@ -4,7 +4,7 @@
  * once.
  */
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type Input, isRepeatable, type OperationName, type Output } from './operations.ts';
 import { tracedOperation } from './traced-operation.ts';
 

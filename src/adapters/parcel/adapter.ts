@@ -3,7 +3,7 @@
  */
 
 import type { Adapter } from '../../device/adapter.ts';
-import { object, optional, path, required } from '../../schema/shape.ts';
+import { object, optional, path, required } from '../../primitives/schema/shape.ts';
 import { PARCEL_ACTION_SPECS } from './actions/actions.ts';
 
 export const parcel: Adapter = {

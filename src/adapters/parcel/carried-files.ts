@@ -3,9 +3,9 @@
  * byte order mark or blank lines, and people add comments. Lists and signatures are about the text that keyferry wrote,
  * so this text is restored before it is compared. Only the restored text is ever interpreted.
  */
-import { contentLines, formsBeforeConversion } from '../../encoding/text-form.ts';
-import { signatureBytes } from '../../keys/signing-key.ts';
-import { textFrom } from '../../storage/read-file.ts';
+import { contentLines, formsBeforeConversion } from '../../primitives/encoding/text-form.ts';
+import { signatureBytes } from '../../primitives/keys/signing-key.ts';
+import { textFrom } from '../../primitives/storage/read-file.ts';
 
 /** Returns a list, a receipt or a question as keyferry wrote it. */
 export const textAsWritten = (bytes: Uint8Array): string => linesAsWritten(textFrom(bytes));

@@ -6,9 +6,9 @@
 import { hash, type KeyObject } from 'node:crypto';
 import { type Dir, opendirSync } from 'node:fs';
 import { join } from 'node:path';
-import { onlyCopy } from '../../keys/compact-record.ts';
-import { partsOf } from '../../storage/line-file.ts';
-import { blocksOfFile, readNamedFile, unreadableFile } from '../../storage/read-file.ts';
+import { onlyCopy } from '../../primitives/keys/compact-record.ts';
+import { partsOf } from '../../primitives/storage/line-file.ts';
+import { blocksOfFile, readNamedFile, unreadableFile } from '../../primitives/storage/read-file.ts';
 import { linesAsWritten, textAsWritten } from './carried-files.ts';
 import { keyFileAsWritten } from './key-file.ts';
 import { ListSignature } from './list-signature.ts';

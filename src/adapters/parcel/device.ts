@@ -25,9 +25,9 @@ import type { Arguments, Source } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
 import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import type { SiteAnswer } from '../../device/receipts.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   carriesMark,
   isKeyRef,
@@ -35,11 +35,11 @@ import {
   type KeyRecord,
   type KeyRef,
   type Locator,
-} from '../../keys/key-record.ts';
-import { spkiFromPem } from '../../keys/public-key.ts';
-import { EVIDENCE_CURVES, keyProblem } from '../../keys/signing-key.ts';
-import { pemFrom, readNamedFile } from '../../storage/read-file.ts';
-import { requireTrustworthy } from '../../storage/trusted-file.ts';
+} from '../../primitives/keys/key-record.ts';
+import { spkiFromPem } from '../../primitives/keys/public-key.ts';
+import { EVIDENCE_CURVES, keyProblem } from '../../primitives/keys/signing-key.ts';
+import { pemFrom, readNamedFile } from '../../primitives/storage/read-file.ts';
+import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
 import { PARCEL_ACTIONS } from './actions/actions.ts';
 import { PACKING_MECHANISMS } from './p11wrap-form.ts';
 import { Parcel } from './parcel.ts';

@@ -2,7 +2,7 @@
  * Reads the fields of one part of a key file. A field that nobody has asked for is a mistake, because keyferry would
  * lose it.
  */
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import type { Block, Fail, Part, Value } from './key-file-lines.ts';
 
 /** Returns undefined if the text is not valid. */

@@ -4,7 +4,7 @@
  * checksum of all lines before it, so that a file which was cut off is noticed.
  */
 import { hash } from 'node:crypto';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 export const NOTE = '#keyferry ';
 const END = `${NOTE}end: `;

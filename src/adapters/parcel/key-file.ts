@@ -4,10 +4,10 @@
  * or a disk.
  */
 import { createHash } from 'node:crypto';
-import { pemBlock } from '../../encoding/pem.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Certificate } from '../../formats/certificates/certificates.ts';
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
+import { pemBlock } from '../../primitives/encoding/pem.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Certificate } from '../../primitives/formats/certificates/certificates.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   ATTRIBUTE_NAMES,
   attributeFromKebab,
@@ -19,14 +19,14 @@ import {
   labelText,
   locatorName,
   NAMED_CURVES,
-} from '../../keys/key-record.ts';
-import { type HalfName, type PublicKey, pemFromSpki, spkiFromPem } from '../../keys/public-key.ts';
-import { isInheritable, namesOf, RESTRICTION_NAMES, type Restrictions } from '../../keys/restrictions.ts';
-import type { SealedFingerprint } from '../../keys/sealed-fingerprint.ts';
-import { traitsFrom, traitsText } from '../../keys/traits.ts';
-import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
-import { textFrom } from '../../storage/read-file.ts';
-import { stripByteOrderMark } from '../../storage/text.ts';
+} from '../../primitives/keys/key-record.ts';
+import { type HalfName, type PublicKey, pemFromSpki, spkiFromPem } from '../../primitives/keys/public-key.ts';
+import { isInheritable, namesOf, RESTRICTION_NAMES, type Restrictions } from '../../primitives/keys/restrictions.ts';
+import type { SealedFingerprint } from '../../primitives/keys/sealed-fingerprint.ts';
+import { traitsFrom, traitsText } from '../../primitives/keys/traits.ts';
+import { WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
+import { textFrom } from '../../primitives/storage/read-file.ts';
+import { stripByteOrderMark } from '../../primitives/storage/text.ts';
 import { asFingerprint, asHex, asText, KeyFileFields, oneOf } from './key-file-fields.ts';
 import { asNotes, CONTENT_TYPE, endNote, type Fail, linesOf, NOTE, partsOf, traitLines } from './key-file-lines.ts';
 import {

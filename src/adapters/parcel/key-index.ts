@@ -4,9 +4,9 @@
  * newest intact revision stands for the key.
  */
 
-import { ByName } from '../../keys/by-name.ts';
-import { type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
-import { addTo } from '../../lists-by-key.ts';
+import { ByName } from '../../primitives/keys/by-name.ts';
+import { type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
 import { KEY_FILE } from './contents.ts';
 
 /** A key in the parcel. */

@@ -1,7 +1,7 @@
 /** Verifies the signature of a list while the list is read, because a list can have 64 MB. */
 import { createVerify, type KeyObject, type Verify } from 'node:crypto';
-import { EVIDENCE_CURVES, keyProblem, MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
-import { readRegularFile, systemReason, unreadableFile } from '../../storage/read-file.ts';
+import { EVIDENCE_CURVES, keyProblem, MAX_SIGNATURE_BYTES } from '../../primitives/keys/signing-key.ts';
+import { readRegularFile, systemReason, unreadableFile } from '../../primitives/storage/read-file.ts';
 import { signatureForms } from './carried-files.ts';
 
 export const signatureOf = (list: string): string => list.replace(/txt$/, 'sig');

@@ -2,12 +2,12 @@
  * The file of a certificate, a public key or a data object in a backup. It has the lines of a key file. The value of a
  * data object is encrypted for the owner of `to.pem`. Nothing here touches a device or a disk.
  */
-import { pemBlock } from '../../encoding/pem.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { OBJECT_CLASSES } from '../../keys/key-record.ts';
-import type { ObjectContent, ObjectName, SealedContent } from '../../keys/other-object.ts';
-import { type Traits, traitsFrom, traitsText } from '../../keys/traits.ts';
-import { textFrom } from '../../storage/read-file.ts';
+import { pemBlock } from '../../primitives/encoding/pem.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { OBJECT_CLASSES } from '../../primitives/keys/key-record.ts';
+import type { ObjectContent, ObjectName, SealedContent } from '../../primitives/keys/other-object.ts';
+import { type Traits, traitsFrom, traitsText } from '../../primitives/keys/traits.ts';
+import { textFrom } from '../../primitives/storage/read-file.ts';
 import { asHex, asText, KeyFileFields, oneOf } from './key-file-fields.ts';
 import { asNotes, endNote, type Fail, linesOf, partsOf } from './key-file-lines.ts';
 

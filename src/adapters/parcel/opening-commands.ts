@@ -2,7 +2,7 @@
  * The commands with which a custodian opens a key file in an emergency, with nothing but OpenSSL and the private key.
  * They are for the README of a folder.
  */
-import { WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
+import { WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
 import type { PackingMechanism } from './p11wrap-form.ts';
 
 /** Returns text for a POSIX shell. The first commands set names that the reader replaces. */

@@ -9,13 +9,13 @@
 
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { onlyCopy } from '../../keys/compact-record.ts';
-import { FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { addTo } from '../../lists-by-key.ts';
-import { appendLines, matchingLines } from '../../storage/line-file.ts';
-import { fileExists } from '../../storage/read-file.ts';
-import { ledgerKindOf, stateFolder, statePath } from '../../storage/state-records.ts';
-import { fileError } from '../../storage/write-file.ts';
+import { onlyCopy } from '../../primitives/keys/compact-record.ts';
+import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { appendLines, matchingLines } from '../../primitives/storage/line-file.ts';
+import { fileExists } from '../../primitives/storage/read-file.ts';
+import { ledgerKindOf, stateFolder, statePath } from '../../primitives/storage/state-records.ts';
+import { fileError } from '../../primitives/storage/write-file.ts';
 import type { Ending } from './contents.ts';
 
 export class OwnFiles {

@@ -3,9 +3,9 @@
  * https://github.com/Mastercard/pkcs11-tools/blob/master/docs/MANUAL.md. p11unwrap refuses a whole file if it does not
  * know one word in it, so everything that is missing here goes into notes, which only keyferry reads.
  */
-import type { AttributeName, KeyRecord } from '../../keys/key-record.ts';
-import { HIDDEN, type RestrictionName } from '../../keys/restrictions.ts';
-import type { WrapMechanismName } from '../../keys/wrap-mechanism.ts';
+import type { AttributeName, KeyRecord } from '../../primitives/keys/key-record.ts';
+import { HIDDEN, type RestrictionName } from '../../primitives/keys/restrictions.ts';
+import type { WrapMechanismName } from '../../primitives/keys/wrap-mechanism.ts';
 
 const oaep = (hash: string, mgf: string): string => `oaep/1.0(hash=${hash},mgf=${mgf},label="")`;
 const OAEP_SHA1 = oaep('CKM_SHA_1', 'CKG_MGF1_SHA1');

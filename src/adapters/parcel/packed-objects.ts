@@ -4,13 +4,13 @@
  * that nobody gets an outdated value without noticing.
  */
 import { join } from 'node:path';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { type Locator, labelHex } from '../../keys/key-record.ts';
-import { contentFingerprint, objectRecord, sha256Hex } from '../../keys/other-object.ts';
-import { addTo } from '../../lists-by-key.ts';
-import { readNamedFile } from '../../storage/read-file.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { type Locator, labelHex } from '../../primitives/keys/key-record.ts';
+import { contentFingerprint, objectRecord, sha256Hex } from '../../primitives/keys/other-object.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import type { Ending } from './contents.ts';
 import { type Contents, KEY_FILE, sha256Of } from './contents.ts';
 import { keyFileName } from './key-file.ts';

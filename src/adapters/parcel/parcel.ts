@@ -7,11 +7,11 @@ import { createHash, createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ActingConnection } from '../../device/kit/acting-device.ts';
-import type { ErrorCode, ErrorScope } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ADDRESS_FILE } from '../../keys/address-fingerprint.ts';
-import { compactRecord, onlyCopy } from '../../keys/compact-record.ts';
-import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../keys/fingerprint.ts';
+import type { ErrorCode, ErrorScope } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { ADDRESS_FILE } from '../../primitives/keys/address-fingerprint.ts';
+import { compactRecord, onlyCopy } from '../../primitives/keys/compact-record.ts';
+import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   isObjectClass,
   type KeyRecord,
@@ -19,8 +19,8 @@ import {
   type Locator,
   labelHex,
   labelText,
-} from '../../keys/key-record.ts';
-import { isPrivatePem, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
+} from '../../primitives/keys/key-record.ts';
+import { isPrivatePem, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../primitives/keys/public-key.ts';
 import {
   fileExists,
   pemFrom,
@@ -29,8 +29,8 @@ import {
   systemReason,
   textFrom,
   unreadableFile,
-} from '../../storage/read-file.ts';
-import { fileError, writeWholeFile } from '../../storage/write-file.ts';
+} from '../../primitives/storage/read-file.ts';
+import { fileError, writeWholeFile } from '../../primitives/storage/write-file.ts';
 import { Contents, ENDINGS, type Ending, KEY_FILE, newList, RECEIPT, sha256Of, withPauses } from './contents.ts';
 import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';

@@ -1,10 +1,10 @@
 /** Finds the newest answer of the other site about an old key. An answer is about material, never about a name. */
 import { hash } from 'node:crypto';
 import { ASK_AGAIN, type SiteAnswer } from '../../device/receipts.ts';
-import { dayOf } from '../../encoding/quantities.ts';
-import { type FingerprintMethod, sameFingerprint } from '../../keys/fingerprint.ts';
-import { type AttributeName, type KeyRef, locatorName } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
+import { dayOf } from '../../primitives/encoding/quantities.ts';
+import { type FingerprintMethod, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
+import { type AttributeName, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import { type Packed, revisionOf } from './key-index.ts';
 import { DENIED, type SeenAnswer } from './own-files.ts';
 import type { Parcel } from './parcel.ts';

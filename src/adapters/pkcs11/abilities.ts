@@ -1,5 +1,5 @@
 /** Describes what a token can do, as the tests have found it when the device was opened. */
-import type { WrapMechanism } from '../../keys/wrap-mechanism.ts';
+import type { WrapMechanism } from '../../primitives/keys/wrap-mechanism.ts';
 import type { Mechanism } from './module/cryptoki.ts';
 
 export interface ResolvedWrap {

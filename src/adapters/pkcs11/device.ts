@@ -36,8 +36,8 @@ import { ActingDevice, saltOf } from '../../device/kit/acting-device.ts';
 import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
 import type { Surroundings } from '../../device/twin.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   carriesMark,
   inWords,
@@ -48,9 +48,9 @@ import {
   type KeyRecord,
   type KeyRef,
   type Locator,
-} from '../../keys/key-record.ts';
-import { objectInWords } from '../../keys/other-object.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../keys/trial.ts';
+} from '../../primitives/keys/key-record.ts';
+import { objectInWords } from '../../primitives/keys/other-object.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../primitives/keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError } from './module/ckr-errors.ts';

@@ -1,7 +1,7 @@
 /** Loads the jobs of PKCS#11 devices. No other file of the core imports the folder jobs. */
 import type { Adapter } from '../../device/adapter.ts';
 import type { RunbookWriter } from '../../device/runbook.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 type Jobs = typeof import('./jobs/jobs.ts');
 

@@ -5,9 +5,9 @@
 
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { readNumber, readText, type Values } from '../../device/kit/setting-values.ts';
-import { Secret } from '../../keys/secret.ts';
-import { parseDuration } from '../../schema/duration.ts';
-import { type Field, type ObjectShape, optional, program, required } from '../../schema/shape.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
+import { parseDuration } from '../../primitives/schema/duration.ts';
+import { type Field, type ObjectShape, optional, program, required } from '../../primitives/schema/shape.ts';
 import type { TokenSelector } from './login/select-token.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from './profile.ts';
 

@@ -7,10 +7,10 @@
 import type { Capabilities, DeviceDescription, OpenContext, Trust } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
 import { isConstantSerial, taggedSerial } from '../../device/serial-numbers.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import type { KeyType } from '../../keys/key-record.ts';
-import type { Secret } from '../../keys/secret.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
+import type { KeyType } from '../../primitives/keys/key-record.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
 import type { Abilities, ResolvedWrap } from './abilities.ts';
 import { Pkcs11Device } from './device.ts';
 import { loadJobs } from './load-jobs.ts';

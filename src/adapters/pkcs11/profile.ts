@@ -4,8 +4,8 @@
  * they really do.
  */
 
-import type { DataCipherName } from '../../formats/encrypted-data/data-cipher.ts';
-import type { WrapMechanismName } from '../../keys/wrap-mechanism.ts';
+import type { DataCipherName } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import type { WrapMechanismName } from '../../primitives/keys/wrap-mechanism.ts';
 import { CKM } from './module/constants.ts';
 import type { Mechanism } from './module/cryptoki.ts';
 import type { VendorCode } from './module/vendor-errors.ts';
@@ -44,7 +44,7 @@ export interface Pkcs11Profile {
   readonly rsaKeyPairGen: readonly number[];
   /** True if the device refuses a second object with the same class and CKA_ID. */
   readonly uniqueIds: boolean;
-  /** True if keys have no attributes for uses that their type lacks (src/keys/idle-uses.ts). */
+  /** True if keys have no attributes for uses that their type lacks (src/primitives/keys/idle-uses.ts). */
   readonly lacksIdleUses?: true;
   /** True if the module has neither C_SignRecover nor C_VerifyRecover, so that their attributes permit nothing. */
   readonly lacksRecovery?: true;

@@ -6,9 +6,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allOf, inParallel } from '../../device/in-parallel.ts';
 import { actionsOver } from '../../device/kit/action.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { KEY_CLASSES, type KeyClass, type KeyRef } from '../../primitives/keys/key-record.ts';
 import type { Abilities } from './abilities.ts';
 import { RenewedLogin } from './login/connection.ts';
 import type { Access } from './login/login-need.ts';

@@ -18,8 +18,8 @@ import type {
 import { ActingDevice, withSalt } from '../../device/kit/acting-device.ts';
 import { type Arguments, block } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   carriesMark,
   KEY_CLASSES,
@@ -28,7 +28,7 @@ import {
   type KeyType,
   type Locator,
   labelHex,
-} from '../../keys/key-record.ts';
+} from '../../primitives/keys/key-record.ts';
 import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
 import { getOpaque } from './commands/objects.ts';

@@ -1,7 +1,7 @@
 /** Generates sample keys on a simulated YubiHSM with the device's own commands. */
 
 import type { FillRequest } from '../../device/adapter.ts';
-import { type Curve, labelHex } from '../../keys/key-record.ts';
+import { type Curve, labelHex } from '../../primitives/keys/key-record.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey } from './commands/keys.ts';
 import { AES_ALGORITHM, CURVE_ALGORITHM, HMAC_ALGORITHM, RSA_ALGORITHM } from './objects/key-model.ts';
 import { headerOf } from './objects/request-checks.ts';

@@ -6,10 +6,10 @@
 
 import type { DeviceSettings, KeyDevice, OpenContext } from '../../device/adapter.ts';
 import { readText } from '../../device/kit/setting-values.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { parseDuration } from '../../schema/duration.ts';
-import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
-import { RefusedPins } from '../../storage/refused-pins.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { parseDuration } from '../../primitives/schema/duration.ts';
+import { pemFrom, readRegularFile } from '../../primitives/storage/read-file.ts';
+import { RefusedPins } from '../../primitives/storage/refused-pins.ts';
 import { getDeviceInfo } from './commands/device.ts';
 import { type Connector, ConnectorFailure } from './connector/connector.ts';
 import { YubiHsmDevice } from './device.ts';

@@ -2,9 +2,9 @@
 
 import type { DeviceSettings, OpenContext } from '../../device/adapter.ts';
 import { readText } from '../../device/kit/setting-values.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { Secret } from '../../keys/secret.ts';
-import { type Field, type ObjectShape, optional, path, withDefault } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
+import { type Field, type ObjectShape, optional, path, withDefault } from '../../primitives/schema/shape.ts';
 import { type AsymmetricLogin, type Login, passwordLogin } from './session/login.ts';
 import { objectIdOf } from './wire/object-names.ts';
 

@@ -6,8 +6,8 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../device/kit/action.ts';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { afterChange, type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { afterChange, type ErrorDetails, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { LogEntry } from './commands/audit-log.ts';
 import type { Command } from './commands/command.ts';
 import {

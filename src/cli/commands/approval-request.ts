@@ -1,12 +1,12 @@
 /** The command `approval-request`: writes the files that approvers sign, for a run or for the plan of a migration. */
 import { join, resolve } from 'node:path';
-import { writeStatement } from '../../approvals/statement.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { requestSignatures } from '../../migration/plan-signatures.ts';
+import { requestSignatures } from '../../operations/migration/plan-signatures.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { planToSign } from '../../operations/project/plan-to-sign.ts';
+import { requestApprovals } from '../../operations/runs/request-approvals.ts';
 import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { planToSign } from '../../session/project/plan-to-sign.ts';
-import { requestApprovals } from '../../session/runs/request-approvals.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { writeStatement } from '../../records/approvals/statement.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { ApprovalView, type StatementFile, type WrittenStatement } from '../views/approval-view.ts';

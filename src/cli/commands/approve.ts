@@ -1,15 +1,15 @@
 /** The command `approve`: hands in the signature of an approver, for a run or for the plan of a migration. */
 
-import { MAX_SIGNATURE_BYTES } from '../../keys/signing-key.ts';
-import { signPlan } from '../../migration/plan-signatures.ts';
+import { signPlan } from '../../operations/migration/plan-signatures.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { planToSign } from '../../operations/project/plan-to-sign.ts';
+import { approveRun, submissionOf } from '../../operations/runs/approve-run.ts';
+import { nextArguments } from '../../operations/status/standing.ts';
 import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import { migrationOf, type PlanHead, stageOf } from '../../plan-model/model.ts';
 import { isRetiring } from '../../playbook/stages.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { planToSign } from '../../session/project/plan-to-sign.ts';
-import { approveRun, submissionOf } from '../../session/runs/approve-run.ts';
-import { nextArguments } from '../../standing/standing.ts';
-import { readNamedFile } from '../../storage/read-file.ts';
+import { MAX_SIGNATURE_BYTES } from '../../primitives/keys/signing-key.ts';
+import { readNamedFile } from '../../primitives/storage/read-file.ts';
+import { migrationOf, type PlanHead, stageOf } from '../../records/plans/model.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { ApprovalView } from '../views/approval-view.ts';

@@ -3,10 +3,10 @@
  * it asks that process to do so.
  */
 
-import { verbsOf } from '../../plan-model/work.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { cancelRun } from '../../session/runs/cancel-run.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { cancelRun } from '../../operations/runs/cancel-run.ts';
+import type { RunRecord } from '../../operations/status/run-record.ts';
+import { verbsOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { following } from '../views/follow-run.ts';

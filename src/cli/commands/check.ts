@@ -2,13 +2,13 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { keys } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { checkOldDevice } from '../../migration/check/check-old-device.ts';
+import { checkOldDevice } from '../../operations/migration/check/check-old-device.ts';
+import { usualMigration } from '../../operations/project/find-project.ts';
+import { recordMigration, USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
 import { type Migration, readMigration } from '../../playbook/migration-file.ts';
-import { usualMigration } from '../../session/project/find-project.ts';
-import { recordMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';
-import { fileError } from '../../storage/write-file.ts';
+import { keys } from '../../primitives/encoding/quantities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { fileError } from '../../primitives/storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
@@ -70,7 +70,7 @@ async function checkAndShow(
   if (migration !== null) await recordMigration(options.home, migration);
   await showCheck(screen, { report, unusedRows, explained }, options);
   if (writeLeave !== undefined) {
-    const { leaveCsv } = await import('../../migration/check/leave-csv.ts');
+    const { leaveCsv } = await import('../../operations/migration/check/leave-csv.ts');
     await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {
       throw fileError(error, `${writeLeave} cannot be written`);
     });

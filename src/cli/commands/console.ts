@@ -5,17 +5,17 @@
 
 import { existsSync } from 'node:fs';
 import type { DeviceSettings } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Secret } from '../../keys/secret.ts';
+import { namedDevice } from '../../operations/devices/open-devices.ts';
+import { readDevices } from '../../operations/project/read-devices.ts';
 import { resolveSecret } from '../../playbook/resolve-secret.ts';
 import { secretSettingOf } from '../../playbook/secret-reference.ts';
-import { namedDevice } from '../../session/devices/open-devices.ts';
-import { readDevices } from '../../session/project/read-devices.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
+import { readNamedFile, textFrom } from '../../primitives/storage/read-file.ts';
 import { type Console, type ConsoleGround, requireGround, type Terminal } from '../../simulators/consoles/console.ts';
 import { EDITIONS, type EditionName } from '../../simulators/consoles/editions.ts';
 import { createInteractive, createScript, type LineSource, runConsole } from '../../simulators/consoles/terminals.ts';
 import { CONSOLE_TOOLS } from '../../simulators/consoles/tools.ts';
-import { readNamedFile, textFrom } from '../../storage/read-file.ts';
 import { type CommonOptions, onlyDevice, type Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { promptSecret } from '../terminal/secret-prompt.ts';

@@ -3,12 +3,12 @@
  * screen of 60 lines, and shows the command for each step. The folder stays, so that the user can explore it.
  */
 
-import { quotedPath } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { checkJson } from '../../migration/check/check-report.ts';
-import type { MigrationDocument, RunDocument, StageDocument } from '../../report/documents.ts';
-import { readStarter, type StarterDemo } from '../../session/project/starter.ts';
-import { freshFolder } from '../../storage/write-file.ts';
+import { checkJson } from '../../operations/migration/check/check-report.ts';
+import { readStarter, type StarterDemo } from '../../operations/project/starter.ts';
+import type { MigrationDocument, RunDocument, StageDocument } from '../../operations/report/documents.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { freshFolder } from '../../primitives/storage/write-file.ts';
 import {
   addToMigration,
   createFiles,

@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { endAbandoned } from '../../device/hosting/end-device-hosts.ts';
 import { serveConnection } from '../../device/hosting/serve-connection.ts';
 import type { Abandoned } from '../../device/hosting/ssh-host.ts';
+import { openHere } from '../../operations/devices/open-devices.ts';
+import type { RemoteSetup } from '../../operations/devices/remote-device.ts';
+import { packageVersion } from '../../operations/project/package-files.ts';
+import { driverOf } from '../../operations/project/registry.ts';
 import { expandPath } from '../../playbook/source-tree.ts';
-import type { Shape } from '../../schema/shape.ts';
-import { openHere } from '../../session/devices/open-devices.ts';
-import type { RemoteSetup } from '../../session/devices/remote-device.ts';
-import { packageVersion } from '../../session/package-files.ts';
-import { driverOf } from '../../session/project/registry.ts';
-import { openHome } from '../../storage/home.ts';
-import { startTrace } from '../../storage/trace.ts';
+import type { Shape } from '../../primitives/schema/shape.ts';
+import { openHome } from '../../primitives/storage/home.ts';
+import { startTrace } from '../../primitives/storage/trace.ts';
 import type { Shell } from '../shell.ts';
 
 export async function deviceHost({ io }: Shell): Promise<number> {

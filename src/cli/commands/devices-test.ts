@@ -2,8 +2,8 @@
 
 import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
-import { deviceOpener, withOpenDevice } from '../../session/devices/open-devices.ts';
-import { packageVersion } from '../../session/package-files.ts';
+import { deviceOpener, withOpenDevice } from '../../operations/devices/open-devices.ts';
+import { packageVersion } from '../../operations/project/package-files.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
 import { writePage } from '../output-file.ts';

@@ -1,10 +1,10 @@
 /** The command `devices`: opens every device in the devices file and shows what it can do, or why it cannot be used. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { operatorError } from '../../errors/or-error.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
-import { readDevices } from '../../session/project/read-devices.ts';
-import { adapterOf } from '../../session/project/registry.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../operations/devices/open-devices.ts';
+import { readDevices } from '../../operations/project/read-devices.ts';
+import { adapterOf } from '../../operations/project/registry.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
 import type { Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { type DeviceLine, showDevices } from '../views/devices-view.ts';

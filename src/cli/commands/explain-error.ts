@@ -1,5 +1,5 @@
 /** `keyferry help CODE`: explains the code that stands in brackets after an error message. */
-import { ERROR_CODES, type ErrorCode } from '../../errors/codes.ts';
+import { ERROR_CODES, type ErrorCode } from '../../primitives/errors/codes.ts';
 import type { Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 

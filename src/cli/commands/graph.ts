@@ -4,13 +4,13 @@
  * machines, one of the run and one of an item. `svg` is a picture of the steps.
  */
 
-import { quotedPath } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { findRun, runsIn, shortName } from '../../operations/project/find-run.ts';
+import { readPlaybook, sayUnusedFiles } from '../../operations/project/named-playbook.ts';
+import { withRecord } from '../../operations/project/read-run.ts';
+import { pinnedPlaybook } from '../../operations/runs/bound-playbook.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import { findRun, runsIn, shortName } from '../../session/project/find-run.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
-import { withRecord } from '../../session/project/read-run.ts';
-import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { publicState, runMachine } from '../../workflows/run/run.machine.ts';
 import { type SequenceSpec, sequenceMachine, sequenceStates } from '../../workflows/step/sequence.machine.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';

@@ -2,7 +2,7 @@
  * The command `init`: writes a devices file, a playbook and migration.yaml, as a start for the operator's own files.
  * It never overwrites a file.
  */
-import { quoted, quotedPath } from '../../encoding/shell-word.ts';
+
 import {
   adapterMeantBy,
   DEVICES_FILE,
@@ -12,7 +12,8 @@ import {
   type StarterFiles,
   writeRealStarter,
   writeStarter,
-} from '../../session/project/starter.ts';
+} from '../../operations/project/starter.ts';
+import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { commandName } from '../terminal/printed-commands.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';

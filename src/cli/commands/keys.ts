@@ -3,14 +3,14 @@
  * each key once. If the list shows a retired key with a use, the waiting time of that key ends.
  */
 
-import { operatorError } from '../../errors/or-error.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../operations/devices/open-devices.ts';
+import { readDevices } from '../../operations/project/read-devices.ts';
 import { compareLocators, keyScope } from '../../plan/selection/sources.ts';
-import { listedRecord } from '../../plan-model/digest.ts';
 import { compileKeyCondition } from '../../playbook/condition.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
-import { readDevices } from '../../session/project/read-devices.ts';
-import { pathExists } from '../../storage/write-file.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { pathExists } from '../../primitives/storage/write-file.ts';
+import { listedRecord } from '../../records/plans/digest.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { showKeys } from '../views/keys-view.ts';
@@ -41,7 +41,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
     }
     records.sort((a, b) => compareLocators(a.locator, b.locator));
     if (await pathExists(options.home)) {
-      const { recordListedKeys } = await import('../../session/project/working-keys.ts');
+      const { recordListedKeys } = await import('../../operations/project/working-keys.ts');
       // People need this list especially when the state directory is damaged.
       const note = await recordListedKeys(options.home, { ...description, name }, records, at).catch(
         (error: unknown) =>

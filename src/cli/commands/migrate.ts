@@ -1,10 +1,14 @@
 /** The command `migrate` shows one short plan, asks once, and says what the migration waits for. */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { type MigrateOptions, type MigrationCallbacks, migrate as migrateKeys } from '../../migration/migrate.ts';
-import type { MigrationResult } from '../../migration/result.ts';
-import type { MigrationDocument } from '../../report/documents.ts';
-import { withCarried } from '../../report/open-work-json.ts';
+import {
+  type MigrateOptions,
+  type MigrationCallbacks,
+  migrate as migrateKeys,
+} from '../../operations/migration/migrate.ts';
+import type { MigrationResult } from '../../operations/migration/result.ts';
+import type { MigrationDocument } from '../../operations/report/documents.ts';
+import { withCarried } from '../../operations/report/open-work-json.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { agrees, canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';

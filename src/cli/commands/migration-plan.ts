@@ -1,14 +1,14 @@
 /** Makes or shows the plan of a whole migration, for `migrate --out`, `plan` and `plan show`. It changes no device. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type MigrateOptions, migrate } from '../../migration/migrate.ts';
-import { planDocument } from '../../migration/plan-draft.ts';
+import { type MigrateOptions, migrate } from '../../operations/migration/migrate.ts';
+import { planDocument } from '../../operations/migration/plan-draft.ts';
+import type { MigrationDocument } from '../../operations/report/documents.ts';
+import { objectLines } from '../../operations/report/migration-plan-lines.ts';
+import { migrationPlanPage } from '../../operations/report/migration-plan-page.ts';
+import { withCarried } from '../../operations/report/open-work-json.ts';
 import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import type { MigrationPlan } from '../../plan-model/migration-plan.ts';
-import type { MigrationDocument } from '../../report/documents.ts';
-import { objectLines } from '../../report/migration-plan-lines.ts';
-import { migrationPlanPage } from '../../report/migration-plan-page.ts';
-import { withCarried } from '../../report/open-work-json.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { MigrationPlan } from '../../records/plans/migration-plan.ts';
 import { showPage } from '../output-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';

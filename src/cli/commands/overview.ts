@@ -1,6 +1,6 @@
 /** The command `overview`: shows the whole migration on one screen or as a page. It reads only the state directory. */
 
-import { migrationPageIn, overviewIn } from '../../migration/evidence/read-overview.ts';
+import { migrationPageIn, overviewIn } from '../../operations/migration/evidence/read-overview.ts';
 import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';

@@ -1,5 +1,5 @@
 /** The options of the command `plan`, for a playbook and for a migration. */
-import type { ListOptions } from '../../session/runs/ready-run.ts';
+import type { ListOptions } from '../../operations/runs/ready-run.ts';
 
 export interface PlanOptions extends ListOptions {
   readonly out?: string;

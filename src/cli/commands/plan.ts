@@ -2,16 +2,16 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { quoted, quotedPath } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { readPlaybook } from '../../operations/project/named-playbook.ts';
+import { saysMigration, USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
+import { adapterOf } from '../../operations/project/registry.ts';
+import { type BoundPlaybook, bindPlaybook } from '../../operations/runs/bound-playbook.ts';
+import { keyListOf, planFor } from '../../operations/runs/ready-run.ts';
 import { finalSentences, removesAnything } from '../../plan/forecast/highlights.ts';
 import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/saved/plan-file.ts';
-import type { Plan, PlanHead } from '../../plan-model/model.ts';
-import { readPlaybook } from '../../session/project/named-playbook.ts';
-import { saysMigration, USUAL_MIGRATION } from '../../session/project/read-migration.ts';
-import { adapterOf } from '../../session/project/registry.ts';
-import { type BoundPlaybook, bindPlaybook } from '../../session/runs/bound-playbook.ts';
-import { keyListOf, planFor } from '../../session/runs/ready-run.ts';
+import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Plan, PlanHead } from '../../records/plans/model.ts';
 import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -180,6 +180,6 @@ export async function showPlan(
 
 /** Resolves to the exit code of the plan. */
 async function showPlanPage(screen: Screen, plan: Plan, path: string | undefined): Promise<number> {
-  await showPage(screen, (await import('../../report/plan-page.ts')).planPage(plan), path);
+  await showPage(screen, (await import('../../operations/report/plan-page.ts')).planPage(plan), path);
   return isBlocked(plan.head) ? 3 : 0;
 }

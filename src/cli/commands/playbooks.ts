@@ -3,12 +3,12 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { capitalised } from '../../encoding/wording.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { nearest } from '../../schema/nearest.ts';
-import { packagedPlaybook } from '../../session/package-files.ts';
-import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../session/project/playbook-jobs.ts';
+import { packagedPlaybook } from '../../operations/project/package-files.ts';
+import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../operations/project/playbook-jobs.ts';
+import { capitalised } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { nearest } from '../../primitives/schema/nearest.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines, type Screen } from '../terminal/screen.ts';
 import { definitionLines } from '../views/definition-lines.ts';

@@ -2,14 +2,15 @@
  * The command `report`: writes the record of a run, or of all runs together, as CSV, JSON or an HTML page. A terminal
  * gets a summary unless it asks for a format. The command needs only the journals.
  */
-import { quantity } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { allRunsIn, migrationPageIn, overviewIn } from '../../migration/evidence/read-overview.ts';
-import type { AllRuns } from '../../report/all-runs.ts';
-import type { Mappings } from '../../report/mapping.ts';
-import { findRun, shortName } from '../../session/project/find-run.ts';
-import { withRecord } from '../../session/project/read-run.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+
+import { allRunsIn, migrationPageIn, overviewIn } from '../../operations/migration/evidence/read-overview.ts';
+import { findRun, shortName } from '../../operations/project/find-run.ts';
+import { withRecord } from '../../operations/project/read-run.ts';
+import type { AllRuns } from '../../operations/report/all-runs.ts';
+import type { Mappings } from '../../operations/report/mapping.ts';
+import type { RunRecord } from '../../operations/status/run-record.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';
 import { listFormat, warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
@@ -31,26 +32,26 @@ interface Format {
  */
 const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) => Promise<Format>>> = {
   csv: async () => ({
-    one: (await import('../../report/csv.ts')).csvReport,
-    all: (await import('../../report/all-runs.ts')).allRunsCsv,
+    one: (await import('../../operations/report/csv.ts')).csvReport,
+    all: (await import('../../operations/report/all-runs.ts')).allRunsCsv,
     start: 'run,key,label,',
   }),
   json: async () => ({
-    one: (await import('../../report/json.ts')).jsonReport,
-    all: (await import('../../report/all-runs.ts')).allRunsJson,
+    one: (await import('../../operations/report/json.ts')).jsonReport,
+    all: (await import('../../operations/report/all-runs.ts')).allRunsJson,
     start: '{"run',
   }),
   html: async () => ({
     one: pageOfRun,
     all: (runs, home) => migrationPageIn(home, runs),
-    start: (await import('../../report/page.ts')).PAGE_START,
+    start: (await import('../../operations/report/page.ts')).PAGE_START,
   }),
   mapping: async (isJson) => {
-    const { mappingCsv, mappingJson, MAPPING_START } = await import('../../report/mapping.ts');
+    const { mappingCsv, mappingJson, MAPPING_START } = await import('../../operations/report/mapping.ts');
     return await mappingFormat(isJson ? mappingJson : mappingCsv, isJson ? '{"run' : MAPPING_START);
   },
   env: async (_isJson, screen) => {
-    const { mappingEnv, ENV_START } = await import('../../report/mapping.ts');
+    const { mappingEnv, ENV_START } = await import('../../operations/report/mapping.ts');
     const onRenamed = (label: string, name: string, shared: string): void =>
       void screen.note(`The key "${escapeControls(label)}" is ${name}, because another key has the name ${shared}.`);
     return await mappingFormat((mappings) => mappingEnv(mappings, onRenamed), ENV_START);
@@ -62,12 +63,12 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) =
  * stay behind.
  */
 async function* pageOfRun(record: RunRecord, home: string): AsyncIterable<string> {
-  const { htmlReport } = await import('../../report/html.ts');
+  const { htmlReport } = await import('../../operations/report/html.ts');
   yield* htmlReport(record, { whole: await overviewIn(home) });
 }
 
 async function mappingFormat(write: (mappings: Mappings) => AsyncIterable<string>, start: string): Promise<Format> {
-  const { mappingsOf } = await import('../../report/mapping.ts');
+  const { mappingsOf } = await import('../../operations/report/mapping.ts');
   return { one: (record) => write(mappingsOf(record)), all: ({ mappings }) => write(mappings), start };
 }
 

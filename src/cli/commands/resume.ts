@@ -3,13 +3,13 @@
  * its devices. Then `resumeRun` in src/workflows/engine.ts decides where the run continues.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { operatorError } from '../../errors/or-error.ts';
+import { findRun, LATEST, unfinishedRuns } from '../../operations/project/find-run.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import type { RunRecord } from '../../operations/status/run-record.ts';
 import { removesAnything } from '../../plan/forecast/highlights.ts';
-import { workOf } from '../../plan-model/work.ts';
-import { findRun, LATEST, unfinishedRuns } from '../../session/project/find-run.ts';
-import { recordOf } from '../../session/project/read-run.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { workOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { canAsk, choose } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';

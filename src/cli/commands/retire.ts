@@ -1,10 +1,10 @@
 /** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type RetireOptions, retire as retireKeys } from '../../migration/retire.ts';
-import type { MigrationDocument } from '../../report/documents.ts';
-import type { RetirementStep } from '../../standing/retirement.ts';
+import { type RetireOptions, retire as retireKeys } from '../../operations/migration/retire.ts';
+import type { MigrationDocument } from '../../operations/report/documents.ts';
+import type { RetirementStep } from '../../operations/status/retirement.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { retiredAmount } from '../views/migration-view.ts';

@@ -3,11 +3,11 @@
  * run.
  */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { nounOf } from '../../plan-model/work.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { recordOf } from '../../session/project/read-run.ts';
-import { keysToRetry } from '../../session/runs/retry-run.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import { keysToRetry } from '../../operations/runs/retry-run.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { nounOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { continueAndFollow } from '../views/follow-run.ts';

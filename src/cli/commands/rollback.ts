@@ -3,13 +3,13 @@
  * run is unfinished, it is cancelled first.
  */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { nounOf, verbsOf, workOf } from '../../plan-model/work.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { recordOf } from '../../session/project/read-run.ts';
-import { nothingToRollBack, owesManifest, withRollback } from '../../session/runs/roll-back-run.ts';
-import { isOver } from '../../standing/run-record.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import { nothingToRollBack, owesManifest, withRollback } from '../../operations/runs/roll-back-run.ts';
+import { isOver } from '../../operations/status/run-record.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { nounOf, verbsOf, workOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';

@@ -2,10 +2,10 @@
 
 import { triesRoutes } from '../../device/abilities.ts';
 import type { DeviceSettings } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { deviceOpener, openDevices } from '../../operations/devices/open-devices.ts';
+import { packageVersion } from '../../operations/project/package-files.ts';
 import { testRoute } from '../../plan/wrapping/route-test.ts';
-import { deviceOpener, openDevices } from '../../session/devices/open-devices.ts';
-import { packageVersion } from '../../session/package-files.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
 import { writePage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';

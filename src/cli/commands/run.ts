@@ -3,16 +3,16 @@
  * file that was reviewed before.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { namedPlaybook } from '../../operations/project/package-files.ts';
+import { pinnedPlaybook } from '../../operations/runs/bound-playbook.ts';
+import { withReadyRun } from '../../operations/runs/ready-run.ts';
+import { type ReadyRun, start } from '../../operations/runs/start-run.ts';
+import type { RunRecord } from '../../operations/status/run-record.ts';
 import { remainingPlan } from '../../plan/saved/compare-inventory.ts';
 import { isPlanFile } from '../../plan/saved/plan-file.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
-import { nounOf, onlyHereText, verbsOf, workOf } from '../../plan-model/work.ts';
-import { namedPlaybook } from '../../session/package-files.ts';
-import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
-import { withReadyRun } from '../../session/runs/ready-run.ts';
-import { type ReadyRun, start } from '../../session/runs/start-run.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+import { nounOf, onlyHereText, verbsOf, workOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { agrees, canAsk, confirm } from '../terminal/prompt.ts';

@@ -1,14 +1,14 @@
 /** The command `runbook`: writes a plan as commands of the vendors' tools. It needs only the plan file. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { adaptersNamed } from '../../operations/project/read-devices.ts';
+import { pinnedPlaybook } from '../../operations/runs/bound-playbook.ts';
+import { partScript } from '../../plan/runbook/console-script.ts';
+import { runbookText } from '../../plan/runbook/markdown.ts';
+import type { Runbook, RunbookPart } from '../../plan/runbook/runbook.ts';
+import { type RunbookAdapters, writersFor } from '../../plan/runbook/step-writer.ts';
+import { writeRunbook } from '../../plan/runbook/write-runbook.ts';
 import { readPlanFile } from '../../plan/saved/plan-file.ts';
-import { partScript } from '../../runbook/console-script.ts';
-import { runbookText } from '../../runbook/markdown.ts';
-import type { Runbook, RunbookPart } from '../../runbook/runbook.ts';
-import { type RunbookAdapters, writersFor } from '../../runbook/step-writer.ts';
-import { writeRunbook } from '../../runbook/write-runbook.ts';
-import { adaptersNamed } from '../../session/project/read-devices.ts';
-import { pinnedPlaybook } from '../../session/runs/bound-playbook.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen, resultLines } from '../terminal/screen.ts';
 import { isBlocked } from './plan.ts';

@@ -1,11 +1,11 @@
 /** `keyferry runs` lists the runs of a state directory, and `runs prune` deletes old ones. */
 
-import { operatorError } from '../../errors/or-error.ts';
-import { runsIn } from '../../session/project/find-run.ts';
-import { ledgerIn } from '../../session/project/read-ledger.ts';
-import { recordOf } from '../../session/project/read-run.ts';
-import { type RunRecord, retryable } from '../../standing/run-record.ts';
-import { openHome } from '../../storage/home.ts';
+import { runsIn } from '../../operations/project/find-run.ts';
+import { ledgerIn } from '../../operations/project/read-ledger.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import { type RunRecord, retryable } from '../../operations/status/run-record.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { openHome } from '../../primitives/storage/home.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';

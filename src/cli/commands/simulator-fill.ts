@@ -5,12 +5,12 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import type { DeviceSettings, FillRequest, KeyDevice } from '../../device/adapter.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type KeyRecord, labelText } from '../../keys/key-record.ts';
-import { deviceOpener, namedDevice, withOpenDevice } from '../../session/devices/open-devices.ts';
-import { readDevices } from '../../session/project/read-devices.ts';
-import { type NewFile, writeWholeFolder } from '../../storage/write-file.ts';
+import { deviceOpener, namedDevice, withOpenDevice } from '../../operations/devices/open-devices.ts';
+import { readDevices } from '../../operations/project/read-devices.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { type KeyRecord, labelText } from '../../primitives/keys/key-record.ts';
+import { type NewFile, writeWholeFolder } from '../../primitives/storage/write-file.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 
 export async function simulatorFill(shell: Shell, name: string, options: CommonOptions & FillRequest): Promise<number> {

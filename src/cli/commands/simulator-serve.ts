@@ -1,6 +1,6 @@
 /** The command `simulator serve`: serves a simulated device on a local port until it is interrupted. */
 import { resolve } from 'node:path';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { SERVED_SIMULATORS } from '../../simulators/served.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 

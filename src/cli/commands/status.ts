@@ -1,12 +1,12 @@
 /** The command `status`: shows the state of a run. It only reads, because another process may be working on the run. */
 import { setTimeout as wait } from 'node:timers/promises';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { overviewIn } from '../../migration/evidence/read-overview.ts';
-import { verbsOf } from '../../plan-model/work.ts';
-import { progressJson } from '../../report/json.ts';
-import { findRun, shortName } from '../../session/project/find-run.ts';
-import { recordOf, withRecord } from '../../session/project/read-run.ts';
-import { isForWorkers, isOver, type RunRecord } from '../../standing/run-record.ts';
+import { overviewIn } from '../../operations/migration/evidence/read-overview.ts';
+import { findRun, shortName } from '../../operations/project/find-run.ts';
+import { recordOf, withRecord } from '../../operations/project/read-run.ts';
+import { progressJson } from '../../operations/report/json.ts';
+import { isForWorkers, isOver, type RunRecord } from '../../operations/status/run-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { verbsOf } from '../../records/plans/work.ts';
 import type { Progress } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { progressDisplay } from '../terminal/progress-display.ts';
@@ -85,7 +85,7 @@ async function openPage(shell: Shell, run: string, { home, json }: CommonOptions
 }
 
 async function pageOf(home: string, run: string, isLive: boolean): Promise<string> {
-  const { htmlReport } = await import('../../report/html.ts');
+  const { htmlReport } = await import('../../operations/report/html.ts');
   const options = isLive ? { isLive } : { whole: await overviewIn(home) };
   return await withRecord(home, run, async (record) => {
     const lines: string[] = [];

@@ -5,13 +5,13 @@
 
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { surveyCommands } from '../../migration/survey/survey-commands.ts';
-import { surveyWithRemarks } from '../../migration/survey/survey-remarks.ts';
-import { namedKey } from '../../plan-model/key-list.ts';
+import { surveyCommands } from '../../operations/migration/survey/survey-commands.ts';
+import { surveyWithRemarks } from '../../operations/migration/survey/survey-remarks.ts';
+import { usualMigration } from '../../operations/project/find-project.ts';
+import { USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
-import { usualMigration } from '../../session/project/find-project.ts';
-import { USUAL_MIGRATION } from '../../session/project/read-migration.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { listFormat, warnAboutName } from '../output-name.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { writeSurvey } from '../survey-file.ts';

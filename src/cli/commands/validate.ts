@@ -1,8 +1,8 @@
 /** `keyferry validate` checks the operator's files without opening a device. */
 
-import { operatorError } from '../../errors/or-error.ts';
-import { readPlaybook, sayUnusedFiles } from '../../session/project/named-playbook.ts';
-import { playbookWarnings } from '../../session/project/playbook-warnings.ts';
+import { readPlaybook, sayUnusedFiles } from '../../operations/project/named-playbook.ts';
+import { playbookWarnings } from '../../operations/project/playbook-warnings.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { type CheckedPlaybook, showValidation } from '../views/validate-view.ts';

@@ -3,13 +3,13 @@
  * results in the journals.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { operatorError } from '../../errors/or-error.ts';
-import { withDevicePool } from '../../session/caller.ts';
-import { findRun } from '../../session/project/find-run.ts';
-import { knownRuns } from '../../session/project/read-ledger.ts';
-import { arrivalsByRun, newestComparable } from '../../session/runs/arrived-items.ts';
-import { aroundRun, type VerifyOptions, withComparison } from '../../session/runs/compare-run.ts';
+import { withDevicePool } from '../../operations/caller.ts';
+import { findRun } from '../../operations/project/find-run.ts';
+import { knownRuns } from '../../operations/project/read-ledger.ts';
+import { arrivalsByRun, newestComparable } from '../../operations/runs/arrived-items.ts';
+import { aroundRun, type VerifyOptions, withComparison } from '../../operations/runs/compare-run.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
 import type { VerifiedItem } from '../../workflows/checks/verify-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { createScreen } from '../terminal/screen.ts';

@@ -1,15 +1,15 @@
 /** The command `worker`: works on the runs of other machines whose journals are in a database. */
 import { uptime } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ERROR_CODES } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { fetchSharedRuns } from '../../journal/run-store.ts';
-import { writesIntoFolder } from '../../plan-model/facts.ts';
-import { packageVersion } from '../../session/package-files.ts';
-import { readDevicesFile } from '../../session/project/read-devices.ts';
-import { recordOf } from '../../session/project/read-run.ts';
-import { takeRun } from '../../session/runs/continue-run.ts';
-import { isForWorkers, type RunRecord } from '../../standing/run-record.ts';
+import { packageVersion } from '../../operations/project/package-files.ts';
+import { readDevicesFile } from '../../operations/project/read-devices.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import { takeRun } from '../../operations/runs/continue-run.ts';
+import { isForWorkers, type RunRecord } from '../../operations/status/run-record.ts';
+import { ERROR_CODES } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { fetchSharedRuns } from '../../records/journal/run-store.ts';
+import { writesIntoFolder } from '../../records/plans/facts.ts';
 import { helpRun } from '../../workflows/run/help-run.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { INTERRUPTED } from '../terminal/interrupts.ts';

@@ -2,13 +2,13 @@
 
 import { appendFile } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
-import { quantity } from '../../encoding/quantities.ts';
-import { quoted, quotedPath } from '../../encoding/shell-word.ts';
+import { namedDevice } from '../../operations/devices/open-devices.ts';
+import { readDevices } from '../../operations/project/read-devices.ts';
+import { DEVICES_FILE, MIGRATION_FILE, type StarterDemo, writeStarter } from '../../operations/project/starter.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
-import { namedDevice } from '../../session/devices/open-devices.ts';
-import { readDevices } from '../../session/project/read-devices.ts';
-import { DEVICES_FILE, MIGRATION_FILE, type StarterDemo, writeStarter } from '../../session/project/starter.ts';
-import { fileError } from '../../storage/write-file.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { fileError } from '../../primitives/storage/write-file.ts';
 import { fillDevice, writeEncryptedFiles } from '../commands/simulator-fill.ts';
 import { type CommonOptions, carriedOptions, SAMPLE_PREFIX, type Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';

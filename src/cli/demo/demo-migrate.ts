@@ -3,13 +3,13 @@
  * demo expects, the demo stops and shows the whole result.
  */
 
-import { quotedPath } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type MigrateOptions, type MigrationCallbacks, migrate } from '../../migration/migrate.ts';
-import type { MigrationResult } from '../../migration/result.ts';
-import type { MigrationDocument } from '../../report/documents.ts';
-import { MIGRATION_FILE } from '../../session/project/starter.ts';
-import type { Follow } from '../../session/runs/start-run.ts';
+import { type MigrateOptions, type MigrationCallbacks, migrate } from '../../operations/migration/migrate.ts';
+import type { MigrationResult } from '../../operations/migration/result.ts';
+import { MIGRATION_FILE } from '../../operations/project/starter.ts';
+import type { MigrationDocument } from '../../operations/report/documents.ts';
+import type { Follow } from '../../operations/runs/start-run.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { INTERRUPTED, type Interruptible } from '../terminal/interrupts.ts';

@@ -3,7 +3,7 @@
  * the second stops the run at once, and the third ends the process. Without a run, the first signal closes the open
  * devices and ends the command.
  */
-import { Interruption } from '../../errors/interruption.ts';
+import { Interruption } from '../../primitives/errors/interruption.ts';
 
 /** The exit code of interrupted commands. */
 export const INTERRUPTED = 130;

@@ -4,8 +4,8 @@
  * there is no progress, because stderr is reserved for the error.
  */
 
-import { bytesText, count, duration } from '../../encoding/quantities.ts';
-import type { ReadingDisplay } from '../../session/caller.ts';
+import type { ReadingDisplay } from '../../operations/caller.ts';
+import { bytesText, count, duration } from '../../primitives/encoding/quantities.ts';
 import type { Progress } from '../../workflows/engine.ts';
 import { laidOut, truncate } from './display-width.ts';
 import type { Io } from './io.ts';

@@ -3,7 +3,7 @@
  * results.
  */
 import { setImmediate } from 'node:timers/promises';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Io } from './io.ts';
 
 export const canAsk = (io: Io): boolean => io.stdin.isTTY === true && io.stderr.isTerminal;

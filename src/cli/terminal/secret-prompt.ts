@@ -1,8 +1,8 @@
 /** Asks for a secret on the terminal, without echo. */
 
-import { Interruption } from '../../errors/interruption.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { Secret } from '../../keys/secret.ts';
+import { Interruption } from '../../primitives/errors/interruption.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
 import type { Interrupts } from './interrupts.ts';
 import type { Io } from './io.ts';
 import { canAsk } from './prompt.ts';

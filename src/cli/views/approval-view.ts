@@ -1,14 +1,14 @@
 /** Shows approvals: what the run waits for, who has signed, when the request expires, and what to do next. */
 
-import { isUnsigned } from '../../approvals/state.ts';
-import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
-import { quantity, time } from '../../encoding/quantities.ts';
-import { quotedPath } from '../../encoding/shell-word.ts';
-import { type MigrationPlanHead, runOfPlan } from '../../plan-model/migration-plan.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
-import { workOf } from '../../plan-model/work.ts';
-import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../report/approval-json.ts';
-import type { PlanApprovalDocument } from '../../report/documents.ts';
+import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../operations/report/approval-json.ts';
+import type { PlanApprovalDocument } from '../../operations/report/documents.ts';
+import { quantity, time } from '../../primitives/encoding/quantities.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { isUnsigned } from '../../records/approvals/state.ts';
+import { type ApprovalRecord, expiryText } from '../../records/approvals/statement.ts';
+import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+import { workOf } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

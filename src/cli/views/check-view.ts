@@ -1,11 +1,16 @@
 /** Shows the result of `keyferry check`. */
 
-import { count } from '../../encoding/quantities.ts';
 import { groundsInWords, WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
-import { FINDINGS, type Finding } from '../../ledger/findings.ts';
-import type { CheckResult } from '../../migration/check/check-old-device.ts';
-import { adviceFor, type CheckReport, type CheckRow, checkJson } from '../../migration/check/check-report.ts';
-import type { ExplainedObject } from '../../report/documents.ts';
+import type { CheckResult } from '../../operations/migration/check/check-old-device.ts';
+import {
+  adviceFor,
+  type CheckReport,
+  type CheckRow,
+  checkJson,
+} from '../../operations/migration/check/check-report.ts';
+import type { ExplainedObject } from '../../operations/report/documents.ts';
+import { count } from '../../primitives/encoding/quantities.ts';
+import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { LABEL, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';

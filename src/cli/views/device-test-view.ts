@@ -1,10 +1,10 @@
 /** Shows the test of a device: each case when it ends, then the result, and the page that operators can send on. */
 
 import type { DeviceDescription } from '../../device/adapter.ts';
-import { keys, time } from '../../encoding/quantities.ts';
-import { countsBar } from '../../report/charts.ts';
-import { html, type Markup } from '../../report/markup.ts';
-import { attention, facts, PAGE_START, pageHead, table } from '../../report/page.ts';
+import { countsBar } from '../../operations/report/charts.ts';
+import { html, type Markup } from '../../operations/report/markup.ts';
+import { attention, facts, PAGE_START, pageHead, table } from '../../operations/report/page.ts';
+import { keys, time } from '../../primitives/encoding/quantities.ts';
 import type { CaseResult, DeviceTest, LeftKey } from '../../testing/device-test.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';

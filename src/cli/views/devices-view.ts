@@ -2,8 +2,8 @@
 
 import { type DeviceDescription, type DeviceSettings, isKind } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
-import { count } from '../../encoding/quantities.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import { count } from '../../primitives/encoding/quantities.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

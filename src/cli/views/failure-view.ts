@@ -1,8 +1,8 @@
 /** Formats errors for stderr: as text with all problems and the hint, or as one JSON object. */
 
-import { formatDiagnostic } from '../../errors/diagnostic.ts';
-import { DOUBT, statesDoubt } from '../../errors/doubt.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { formatDiagnostic } from '../../primitives/errors/diagnostic.ts';
+import { DOUBT, statesDoubt } from '../../primitives/errors/doubt.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { DeclinedError } from '../terminal/prompt.ts';
 import type { Styles } from '../terminal/styles.ts';

@@ -3,12 +3,12 @@
  * cancel and demo.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { migrationOf } from '../../plan-model/model.ts';
-import { shortName } from '../../session/project/find-run.ts';
-import { type ContinueOptions, continueRun } from '../../session/runs/continue-run.ts';
-import type { Follow } from '../../session/runs/start-run.ts';
-import { isOver } from '../../standing/run-record.ts';
+import { shortName } from '../../operations/project/find-run.ts';
+import { type ContinueOptions, continueRun } from '../../operations/runs/continue-run.ts';
+import type { Follow } from '../../operations/runs/start-run.ts';
+import { isOver } from '../../operations/status/run-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { migrationOf } from '../../records/plans/model.ts';
 import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';

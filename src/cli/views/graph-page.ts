@@ -1,6 +1,7 @@
 /** Writes the page of `graph`: the states of a run, and below them the picture of the steps. */
+
+import { html, Markup } from '../../operations/report/markup.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import { html, Markup } from '../../report/markup.ts';
 import type { RunState } from '../../workflows/run/run.machine.ts';
 import { playbookPicture } from './playbook-picture.ts';
 import { MEANINGS, OTHER_STATES, type RunPosition, USUAL_STATES } from './run-states.ts';

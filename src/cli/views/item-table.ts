@@ -1,6 +1,6 @@
 /** Table columns and cells that the views of plans, keys and runs share. */
-import { type KeyRecord, shownLabel, shownName } from '../../keys/key-record.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { type KeyRecord, shownLabel, shownName } from '../../primitives/keys/key-record.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, type Column, type Paint, type Rows, tableLines } from '../terminal/table.ts';

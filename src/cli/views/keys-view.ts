@@ -1,9 +1,9 @@
 /** Shows the keys of a device. */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { type KeyRecord, keyKind } from '../../keys/key-record.ts';
-import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
-import { keyJson } from '../../report/key-json.ts';
+import { keyJson } from '../../operations/report/key-json.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
+import { countsAsKey, uncountedText } from '../../primitives/keys/key-total.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Cell } from '../terminal/table.ts';

@@ -1,17 +1,17 @@
 /** Shows the plan and the result of `migrate` and `retire`, each on one screen. */
 
 import { dirname } from 'node:path';
-import { count, quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
 import { WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { willExpose } from '../../migration/stage-status.ts';
-import { LATER_EFFECTS } from '../../plan-model/effects.ts';
-import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
-import { RETIREMENT_STEPS } from '../../plan-model/work.ts';
+import { willExpose } from '../../operations/migration/stage-status.ts';
+import type { MigrationDocument, OpenTask, StageDocument } from '../../operations/report/documents.ts';
+import { BRIEF } from '../../operations/status/task-words.ts';
 import { isConverting } from '../../playbook/stages.ts';
-import type { MigrationDocument, OpenTask, StageDocument } from '../../report/documents.ts';
-import { BRIEF } from '../../standing/task-words.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { LATER_EFFECTS } from '../../records/plans/effects.ts';
+import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
+import { RETIREMENT_STEPS } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

@@ -1,5 +1,5 @@
 /** Shows the lines that a devices file needs if it has too few approvers. */
-import type { StageDocument } from '../../report/documents.ts';
+import type { StageDocument } from '../../operations/report/documents.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 
 export async function showMissingApprovers(screen: Screen, shortage: StageDocument['approverShortage']): Promise<void> {

@@ -1,12 +1,13 @@
 /** Shows what is left to do in a migration, and what comes next. Every screen of a migration ends with these lines. */
-import { quantity } from '../../encoding/quantities.ts';
+
+import type { SessionOptions } from '../../operations/caller.ts';
+import { knownRuns } from '../../operations/project/read-ledger.ts';
+import type { OpenWorkDocument } from '../../operations/report/documents.ts';
+import { openWorkJson } from '../../operations/report/open-work-json.ts';
+import { findMigration } from '../../operations/status/followed-migration.ts';
+import { nextArguments, type Standing, type StandingOptions, standingOf } from '../../operations/status/standing.ts';
 import type { MigrationEdit } from '../../playbook/migration-edit.ts';
-import type { OpenWorkDocument } from '../../report/documents.ts';
-import { openWorkJson } from '../../report/open-work-json.ts';
-import type { SessionOptions } from '../../session/caller.ts';
-import { knownRuns } from '../../session/project/read-ledger.ts';
-import { findMigration } from '../../standing/followed-migration.ts';
-import { nextArguments, type Standing, type StandingOptions, standingOf } from '../../standing/standing.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import { escapeControls, wrapLines } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 

@@ -1,8 +1,9 @@
 /** Reminds people of handovers that are still open. */
-import { Ledger } from '../../ledger/ledger.ts';
-import { addFolders } from '../../ledger/run-facts.ts';
-import { forEachRun } from '../../session/project/read-ledger.ts';
-import { closingOf, openHandoverText } from '../../standing/concerns.ts';
+
+import { forEachRun } from '../../operations/project/read-ledger.ts';
+import { closingOf, openHandoverText } from '../../operations/status/concerns.ts';
+import { Ledger } from '../../records/ledger/ledger.ts';
+import { addFolders } from '../../records/ledger/run-facts.ts';
 import type { Screen } from '../terminal/screen.ts';
 
 /** Oldest first. Runs that cannot be read are left out; `runs` lists them. */

@@ -3,14 +3,14 @@
  * command.
  */
 
-import { count, quantity } from '../../encoding/quantities.ts';
-import { openWorkJson, withCarried } from '../../report/open-work-json.ts';
-import { overviewJson, placeRows } from '../../report/overview-parts.ts';
-import type { Concern } from '../../standing/concern.ts';
-import { type Overview, placeWords, RETIRED_WORDS } from '../../standing/overview.ts';
-import { PLACES, type Place } from '../../standing/places.ts';
-import { nextArguments } from '../../standing/standing.ts';
-import { needsPeople } from '../../standing/tasks.ts';
+import { openWorkJson, withCarried } from '../../operations/report/open-work-json.ts';
+import { overviewJson, placeRows } from '../../operations/report/overview-parts.ts';
+import type { Concern } from '../../operations/status/concern.ts';
+import { type Overview, placeWords, RETIRED_WORDS } from '../../operations/status/overview.ts';
+import { PLACES, type Place } from '../../operations/status/places.ts';
+import { nextArguments } from '../../operations/status/standing.ts';
+import { needsPeople } from '../../operations/status/tasks.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

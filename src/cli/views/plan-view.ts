@@ -4,10 +4,7 @@
  */
 
 import { serialText } from '../../device/serial-numbers.ts';
-import { count, duration, quantity } from '../../encoding/quantities.ts';
-import { capitalised } from '../../encoding/wording.ts';
-import { keyKind } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
+import { planJson } from '../../operations/report/plan-json.ts';
 import { differenceSentences } from '../../plan/forecast/differences.ts';
 import {
   declaredInputs,
@@ -17,9 +14,14 @@ import {
   notableNotes,
 } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
-import { splitWarnings } from '../../plan-model/causes.ts';
-import { CANARY, effectLines, effectsOfItem } from '../../plan-model/effects.ts';
-import { newNameInWords } from '../../plan-model/key-list.ts';
+import { canaryName } from '../../playbook/canary-kinds.ts';
+import { count, duration, quantity } from '../../primitives/encoding/quantities.ts';
+import { capitalised } from '../../primitives/encoding/wording.ts';
+import { keyKind } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { splitWarnings } from '../../records/plans/causes.ts';
+import { CANARY, effectLines, effectsOfItem } from '../../records/plans/effects.ts';
+import { newNameInWords } from '../../records/plans/key-list.ts';
 import {
   approverShortage,
   mechanismSentences,
@@ -30,11 +32,9 @@ import {
   type PlanStepLine,
   playbookFileText,
   unusedFileNotes,
-} from '../../plan-model/model.ts';
-import { obstacleSentences } from '../../plan-model/trial-sentences.ts';
-import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../plan-model/work.ts';
-import { canaryName } from '../../playbook/canary-kinds.ts';
-import { planJson } from '../../report/plan-json.ts';
+} from '../../records/plans/model.ts';
+import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
+import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

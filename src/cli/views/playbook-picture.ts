@@ -2,9 +2,10 @@
  * Draws a playbook as an SVG picture for `graph --format svg`: one column for each device, one box for each step, in
  * the order in which they run. A key moves from left to right.
  */
+
+import { html, type Markup } from '../../operations/report/markup.ts';
 import { deletesOnlyTemporaryObjects } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
-import { html, type Markup } from '../../report/markup.ts';
 
 /** Sizes in pixels. */
 const COLUMN = 280;

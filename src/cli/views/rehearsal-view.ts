@@ -1,14 +1,14 @@
 /** Says what a rehearsal shows and what it cannot know: on the screen, and in the folder itself. */
 
-import { duration, quantity } from '../../encoding/quantities.ts';
-import { quotedPath } from '../../encoding/shell-word.ts';
 import {
   REHEARSAL_LIMITS,
   type Rehearsal,
   type RehearsedDevice,
   type RehearsedMigration,
-} from '../../rehearsal/rehearsal.ts';
-import type { Trial } from '../../rehearsal/trials.ts';
+} from '../../operations/rehearsal/rehearsal.ts';
+import type { Trial } from '../../operations/rehearsal/trials.ts';
+import { duration, quantity } from '../../primitives/encoding/quantities.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 

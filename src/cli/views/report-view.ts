@@ -1,13 +1,13 @@
 /** Shows the summary that `report` gives on a terminal. It fits on one screen, and says how to get the whole report. */
 
-import { count, duration, quantity, time } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { isAlreadyThere, type StoredItem } from '../../journal/journal.ts';
-import { lastingFactsOf, lastingPhrases } from '../../ledger/lasting-facts.ts';
-import { readReason } from '../../plan-model/causes.ts';
-import { nounOf, outcomeWord } from '../../plan-model/work.ts';
-import type { Overview } from '../../standing/overview.ts';
-import { outcomeOf, type RunRecord, retryable, verificationsOf } from '../../standing/run-record.ts';
+import type { Overview } from '../../operations/status/overview.ts';
+import { outcomeOf, type RunRecord, retryable, verificationsOf } from '../../operations/status/run-record.ts';
+import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
+import { lastingFactsOf, lastingPhrases } from '../../records/ledger/lasting-facts.ts';
+import { readReason } from '../../records/plans/causes.ts';
+import { nounOf, outcomeWord } from '../../records/plans/work.ts';
 import { escapeControls, truncate } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import { labelOfItem } from './item-table.ts';

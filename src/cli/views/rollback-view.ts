@@ -1,8 +1,8 @@
 /** Shows what `keyferry rollback` will delete, what stays, and why. */
 
-import { count, quantity } from '../../encoding/quantities.ts';
-import { jsonListLines } from '../../report/json.ts';
-import { rollbackJson } from '../../session/runs/roll-back-run.ts';
+import { jsonListLines } from '../../operations/report/json.ts';
+import { rollbackJson } from '../../operations/runs/roll-back-run.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Cell } from '../terminal/table.ts';

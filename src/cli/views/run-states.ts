@@ -1,8 +1,9 @@
 /** The states of a run as `graph` explains them to people, and the place of one run among them. */
-import { quantity } from '../../encoding/quantities.ts';
-import { lastCallsOf } from '../../ledger/begun-items.ts';
-import { nounOf } from '../../plan-model/work.ts';
-import type { RunRecord } from '../../standing/run-record.ts';
+
+import type { RunRecord } from '../../operations/status/run-record.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { lastCallsOf } from '../../records/ledger/begun-items.ts';
+import { nounOf } from '../../records/plans/work.ts';
 import type { RunState } from '../../workflows/run/run.machine.ts';
 import { createStyles } from '../terminal/styles.ts';
 import { countsText } from './run-view.ts';

@@ -1,16 +1,16 @@
 /** Shows the progress of a run and its result. */
 
-import { count, duration, quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { lastingPhrases } from '../../ledger/lasting-facts.ts';
+import { summaryJson } from '../../operations/report/json.ts';
+import { isOver, nothingLeft, retryable } from '../../operations/status/run-record.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
-import { isEnding, isHeld, readReason } from '../../plan-model/causes.ts';
-import { factLines, isUnwrittenManifest } from '../../plan-model/facts.ts';
-import { isEscrow, stageOf } from '../../plan-model/model.ts';
-import { rewritesRequests } from '../../plan-model/rewriting.ts';
-import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../plan-model/work.ts';
-import { summaryJson } from '../../report/json.ts';
-import { isOver, nothingLeft, retryable } from '../../standing/run-record.ts';
+import { count, duration, quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { lastingPhrases } from '../../records/ledger/lasting-facts.ts';
+import { isEnding, isHeld, readReason } from '../../records/plans/causes.ts';
+import { factLines, isUnwrittenManifest } from '../../records/plans/facts.ts';
+import { isEscrow, stageOf } from '../../records/plans/model.ts';
+import { rewritesRequests } from '../../records/plans/rewriting.ts';
+import { nothingToDo, nounOf, retirementStep, shownOutcome, TRIAL, verbsOf, workOf } from '../../records/plans/work.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { phaseWords } from '../terminal/progress-display.ts';

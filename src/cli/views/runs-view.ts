@@ -1,9 +1,9 @@
 /** Shows the list of runs. */
 
-import { count, quantity, timeInColumn } from '../../encoding/quantities.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import { summaryJson } from '../../report/json.ts';
-import { isOver, type RunRecord } from '../../standing/run-record.ts';
+import { summaryJson } from '../../operations/report/json.ts';
+import { isOver, type RunRecord } from '../../operations/status/run-record.ts';
+import { count, quantity, timeInColumn } from '../../primitives/encoding/quantities.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Cell } from '../terminal/table.ts';

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { statePath } from '../../storage/state-records.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { statePath } from '../../primitives/storage/state-records.ts';
+import { writeWholeFile } from '../../primitives/storage/write-file.ts';
 import { displayWidth, escapeControls, truncate } from '../terminal/display-width.ts';
 
 const MAX_REMEMBERED = 200;

@@ -1,16 +1,8 @@
 /** Shows the state of a run. */
 
-import { currentApprovals, isUnsigned } from '../../approvals/state.ts';
-import type { ApprovalRecord } from '../../approvals/statement.ts';
 import { serialText } from '../../device/serial-numbers.ts';
-import { count, duration, quantity, time } from '../../encoding/quantities.ts';
-import type { StoredItem } from '../../journal/journal.ts';
-import { keyKind } from '../../keys/key-record.ts';
-import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
-import { readReason } from '../../plan-model/causes.ts';
-import { nounOf, outcomeWord, workOf } from '../../plan-model/work.ts';
-import { itemJson, statusJson } from '../../report/json.ts';
-import type { Overview } from '../../standing/overview.ts';
+import { itemJson, statusJson } from '../../operations/report/json.ts';
+import type { Overview } from '../../operations/status/overview.ts';
 import {
   isForWorkers,
   isOver,
@@ -19,7 +11,15 @@ import {
   type RunRecord,
   retryable,
   verificationsOf,
-} from '../../standing/run-record.ts';
+} from '../../operations/status/run-record.ts';
+import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
+import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
+import { keyKind } from '../../primitives/keys/key-record.ts';
+import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
+import type { ApprovalRecord } from '../../records/approvals/statement.ts';
+import type { StoredItem } from '../../records/journal/journal.ts';
+import { readReason } from '../../records/plans/causes.ts';
+import { nounOf, outcomeWord, workOf } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

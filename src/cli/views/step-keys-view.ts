@@ -1,5 +1,5 @@
 /** Lists the items of one stage, for `migrate --items` and `retire --items`. */
-import type { StageDocument } from '../../report/documents.ts';
+import type { StageDocument } from '../../operations/report/documents.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { tableLines } from '../terminal/table.ts';
 

@@ -1,7 +1,8 @@
 /** Says what a step of a playbook does, for `help` and `graph`. */
-import { capitalised } from '../../encoding/wording.ts';
+
 import { factOf } from '../../plan/steps/gated-steps.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { capitalised } from '../../primitives/encoding/wording.ts';
 
 /** The conditions come first, because a drawing may cut the end of the text. */
 export function stepInWords(step: Step, playbook: Playbook): string {

@@ -1,18 +1,18 @@
 /** Shows a survey: a summary that fits on a screen, or every key as a page, CSV, JSON or CycloneDX. */
 
 import { createHash } from 'node:crypto';
-import { count, quantity } from '../../encoding/quantities.ts';
-import { compareNames, firstNames } from '../../encoding/wording.ts';
-import { shownLabel, shownName } from '../../keys/key-record.ts';
-import { countsAsKey, uncountedText } from '../../keys/key-total.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { SURVEY_ROUTES, type SurveyRoute } from '../../migration/survey/routes.ts';
-import type { SurveyedKey } from '../../migration/survey/survey.ts';
-import type { SurveyCommand } from '../../migration/survey/survey-commands.ts';
-import { surveyCsv } from '../../migration/survey/survey-csv.ts';
-import { surveyCyclonedx } from '../../migration/survey/survey-cyclonedx.ts';
-import { surveyJson } from '../../migration/survey/survey-json.ts';
-import type { RemarkedSurvey } from '../../migration/survey/survey-remarks.ts';
+import { SURVEY_ROUTES, type SurveyRoute } from '../../operations/migration/survey/routes.ts';
+import type { SurveyedKey } from '../../operations/migration/survey/survey.ts';
+import type { SurveyCommand } from '../../operations/migration/survey/survey-commands.ts';
+import { surveyCsv } from '../../operations/migration/survey/survey-csv.ts';
+import { surveyCyclonedx } from '../../operations/migration/survey/survey-cyclonedx.ts';
+import { surveyJson } from '../../operations/migration/survey/survey-json.ts';
+import type { RemarkedSurvey } from '../../operations/migration/survey/survey-remarks.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { compareNames, firstNames } from '../../primitives/encoding/wording.ts';
+import { shownLabel, shownName } from '../../primitives/keys/key-record.ts';
+import { countsAsKey, uncountedText } from '../../primitives/keys/key-total.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import { escapeControls, laidOut } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { type Cell, tableLines } from '../terminal/table.ts';
@@ -123,7 +123,7 @@ async function* htmlLines(result: SurveyResult): AsyncIterable<string> {
   const { source, targets, keys } = result;
   const list = createHash('sha256');
   for (const line of surveyCsv(result)) list.update(`${line}\n`);
-  const { surveyPage } = await import('../../migration/survey/survey-page.ts');
+  const { surveyPage } = await import('../../operations/migration/survey/survey-page.ts');
   yield* surveyPage({
     device: source.description,
     targets: targets.map((each) => each.settings.name),

@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { serialText } from '../../device/serial-numbers.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { tokensOfModule } from '../../operations/project/registry.ts';
+import type { DeviceEntry, RealDevices } from '../../operations/project/starter.ts';
 import { expandPath } from '../../playbook/source-tree.ts';
-import { tokensOfModule } from '../../session/project/registry.ts';
-import type { DeviceEntry, RealDevices } from '../../session/project/starter.ts';
-import { type InstalledModule, installedModules, moduleAt } from '../../storage/pkcs11-modules.ts';
-import { requireTrustworthy } from '../../storage/trusted-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { type InstalledModule, installedModules, moduleAt } from '../../primitives/storage/pkcs11-modules.ts';
+import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Io } from '../terminal/io.ts';
 import { answerTo, choose } from '../terminal/prompt.ts';

@@ -2,16 +2,17 @@
  * Finds runs that are not finished. People repeat a command after an interruption, as with other tools. A second run
  * would create its own wrapping keys and ask for its own approvals, so `plan` and `run` name the first one.
  */
-import { canonicalJson } from '../../encoding/canonical-json.ts';
-import { count } from '../../encoding/quantities.ts';
-import { operatorError } from '../../errors/or-error.ts';
-import { locatorName } from '../../keys/key-record.ts';
-import { pinnedDocument } from '../../plan-model/digest.ts';
-import type { Plan, PlanHead, PlanItem } from '../../plan-model/model.ts';
-import { nounOf } from '../../plan-model/work.ts';
-import { runsIn } from '../../session/project/find-run.ts';
-import { withRecord } from '../../session/project/read-run.ts';
-import { isOver, type RunRecord } from '../../standing/run-record.ts';
+
+import { runsIn } from '../../operations/project/find-run.ts';
+import { withRecord } from '../../operations/project/read-run.ts';
+import { isOver, type RunRecord } from '../../operations/status/run-record.ts';
+import { canonicalJson } from '../../primitives/encoding/canonical-json.ts';
+import { count } from '../../primitives/encoding/quantities.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import { pinnedDocument } from '../../records/plans/digest.ts';
+import type { Plan, PlanHead, PlanItem } from '../../records/plans/model.ts';
+import { nounOf } from '../../records/plans/work.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 

@@ -1,7 +1,7 @@
 /** Shows which playbooks are valid. Problems are the result of this command, so they go to stdout. */
 
-import { type Diagnostic, formatDiagnostic } from '../../errors/diagnostic.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import { type Diagnostic, formatDiagnostic } from '../../primitives/errors/diagnostic.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import type { Screen } from '../terminal/screen.ts';
 import { failureText } from './failure-view.ts';

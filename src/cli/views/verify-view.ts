@@ -1,10 +1,10 @@
 /** Shows the result of `keyferry verify`. */
 
-import { count, quantity } from '../../encoding/quantities.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { VerifiedCounts } from '../../journal/entry.ts';
-import { jsonListLines } from '../../report/json.ts';
-import { comparedJson } from '../../session/runs/compare-run.ts';
+import { jsonListLines } from '../../operations/report/json.ts';
+import { comparedJson } from '../../operations/runs/compare-run.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { VerifiedCounts } from '../../records/journal/entry.ts';
 import { countVerdict, NONE_VERIFIED, type VerifiedItem, verdictOf } from '../../workflows/checks/verify-run.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';

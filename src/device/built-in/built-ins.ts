@@ -2,7 +2,7 @@
  * Every playbook has the roles `verify` and `file`, without an entry in the devices file. One device carries out their
  * actions, and can use the other devices of the run. The actions of `file` come from the adapter for files.
  */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { BoundDevice, Device } from '../adapter.ts';
 import { ActingDevice } from '../kit/acting-device.ts';

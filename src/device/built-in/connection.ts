@@ -1,9 +1,9 @@
 /** Declares what the built-in actions get from a plan or a run: its open devices, and services of the engine. */
 
 import { createHash } from 'node:crypto';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import type { ObjectShape } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import type { ObjectShape } from '../../primitives/schema/shape.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { ActingConnection } from '../kit/acting-device.ts';
 import type { Action } from '../kit/action.ts';

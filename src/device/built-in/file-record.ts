@@ -1,9 +1,9 @@
 /** The record beside a re-encrypted file. The adapter for files writes it, and the gate decides by it. */
 
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { hasName, labelWithoutVersion } from '../../keys/key-name.ts';
-import { type Locator, locatorName } from '../../keys/key-record.ts';
-import { renamesOn } from '../../keys/renames.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { hasName, labelWithoutVersion } from '../../primitives/keys/key-name.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { renamesOn } from '../../primitives/keys/renames.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
 export interface FileMark {

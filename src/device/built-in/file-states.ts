@@ -1,5 +1,5 @@
 /** Declares the states of a listed file, and their one owner. src/adapters/files/listed implements them. */
-import type { Locator } from '../../keys/key-record.ts';
+import type { Locator } from '../../primitives/keys/key-record.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { DescribedFile, FileForm, ManifestRow, SourceFile } from './described-files.ts';
 import type { FileReading, ReencryptionRecord } from './file-record.ts';

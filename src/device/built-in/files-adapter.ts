@@ -3,7 +3,7 @@
  * only if something names files, and passes it on in the playbook and in the ledger.
  */
 
-import type { Locator } from '../../keys/key-record.ts';
+import type { Locator } from '../../primitives/keys/key-record.ts';
 import type { FileAction } from './connection.ts';
 import type { ManifestRow, SourceFile } from './described-files.ts';
 import type { FileReading, ReencryptionRecord } from './file-record.ts';

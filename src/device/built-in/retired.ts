@@ -1,8 +1,8 @@
 /** retired checks that a key has been unused for some days. It reads the key, because a use may be on again. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import { object, required } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import { object, required } from '../../primitives/schema/shape.ts';
 import { done } from '../kit/action.ts';
 import { key } from '../kit/arguments.ts';
 import { whyStale } from '../receipts.ts';

@@ -1,6 +1,6 @@
 /** same-key compares two keys. The engine carries it out, because it can reuse its reads of the source key. */
 
-import { object } from '../../schema/shape.ts';
+import { object } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import { key } from '../kit/arguments.ts';
 

@@ -2,8 +2,8 @@
  * The device host's side of the messages. DeviceServer opens one device and carries out the calls that arrive. It does
  * not know about processes.
  */
-import type { KeyRecord } from '../../keys/key-record.ts';
-import { Secret } from '../../keys/secret.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
 import type { InventoryQuery, KeyDevice } from '../adapter.ts';
 import { methodsOf } from '../kit/device-methods.ts';
 import {

@@ -5,8 +5,8 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isAlive, processIdentityOf } from '../../storage/process-mark.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isAlive, processIdentityOf } from '../../primitives/storage/process-mark.ts';
 import type { RemoteProcess } from './frames.ts';
 import { abandonedProcesses, forgetRemoteProcess } from './remote-processes.ts';
 

@@ -2,8 +2,8 @@
  * A device that another process serves: a device host. If that process is lost, all running calls are rejected. The
  * next call that only reads starts a new process. Calls that change the device are refused until then.
  */
-import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import { type CallOutcome, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { ActionCall, ActionResult, DeviceDescription, InventoryQuery, KeyDevice } from '../adapter.ts';
 import { deviceOver } from '../kit/device-methods.ts';
 import { fromWire, type HostRequest, type InventoryBatch, type ToHost, toWire } from './messages.ts';

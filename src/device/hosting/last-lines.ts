@@ -3,7 +3,7 @@
  * went wrong.
  */
 import type { Readable } from 'node:stream';
-import type { Secret } from '../../keys/secret.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
 
 const LINES = 8;
 const LINE_CHARS = 300;

@@ -3,9 +3,9 @@
  * Several messages travel in one array. All values can be cloned with Node's 'advanced' serialization, which supports
  * Uint8Array and bigint.
  */
-import { type ErrorRecord, KeyferryError } from '../../errors/keyferry-error.ts';
-import { ClearKey, type ClearKeyType, wipeClearKeys } from '../../keys/clear-key.ts';
-import type { KeyAttributes, KeyRecord } from '../../keys/key-record.ts';
+import { type ErrorRecord, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { ClearKey, type ClearKeyType, wipeClearKeys } from '../../primitives/keys/clear-key.ts';
+import type { KeyAttributes, KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { InventoryQuery } from '../adapter.ts';
 
 /**

@@ -8,9 +8,9 @@
 import { randomUUID } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isAlive, type ProcessMark, processIdentityOf } from '../../storage/process-mark.ts';
-import { stateFolder, statePath } from '../../storage/state-records.ts';
-import { createPrivateFolder, fileError, writeWholeFile } from '../../storage/write-file.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../primitives/storage/process-mark.ts';
+import { stateFolder, statePath } from '../../primitives/storage/state-records.ts';
+import { createPrivateFolder, fileError, writeWholeFile } from '../../primitives/storage/write-file.ts';
 import type { RemoteProcess } from './frames.ts';
 
 interface Entry {

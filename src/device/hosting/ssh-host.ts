@@ -6,9 +6,9 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { uptime } from 'node:os';
-import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Secret } from '../../keys/secret.ts';
-import { programEnvironment } from '../../storage/program-environment.ts';
+import { type CallOutcome, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
+import { programEnvironment } from '../../primitives/storage/program-environment.ts';
 import type { ActionCall } from '../adapter.ts';
 import { Outbox } from './device-server.ts';
 import { ARRIVAL_S } from './end-device-hosts.ts';

@@ -4,10 +4,17 @@
  */
 
 import { uptime } from 'node:os';
-import type { ErrorCode } from '../../errors/codes.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Difference } from '../../keys/differences.ts';
-import { carriesMark, isKeyRef, isObjectClass, type KeyRef, labelText, renamed } from '../../keys/key-record.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Difference } from '../../primitives/keys/differences.ts';
+import {
+  carriesMark,
+  isKeyRef,
+  isObjectClass,
+  type KeyRef,
+  labelText,
+  renamed,
+} from '../../primitives/keys/key-record.ts';
 import { arrivalOf } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';

@@ -2,10 +2,10 @@
  * An action of any device: its declaration (`spec`), and the functions that carry it out over a connection, such as a
  * logged-in PKCS#11 token.
  */
-import type { ErrorCode } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Difference } from '../../keys/differences.ts';
-import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Difference } from '../../primitives/keys/differences.ts';
+import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type {
   ActionCall,

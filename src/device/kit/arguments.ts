@@ -1,10 +1,16 @@
 /** Arguments and outputs that several actions share. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ATTRIBUTE_NAMES, type AttributeName, isObjectClass, type KeyRef, kebabName } from '../../keys/key-record.ts';
-import type { ObjectName } from '../../keys/other-object.ts';
-import { FALLBACKS, WRAP_MECHANISMS } from '../../keys/wrap-mechanism.ts';
-import { object, optional, required, withDefault } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import {
+  ATTRIBUTE_NAMES,
+  type AttributeName,
+  isObjectClass,
+  type KeyRef,
+  kebabName,
+} from '../../primitives/keys/key-record.ts';
+import type { ObjectName } from '../../primitives/keys/other-object.ts';
+import { FALLBACKS, WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
+import { object, optional, required, withDefault } from '../../primitives/schema/shape.ts';
 import type { OutputSpec } from '../action-spec.ts';
 
 /**

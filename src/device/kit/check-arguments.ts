@@ -2,8 +2,8 @@
  * The check of all arguments when a call reaches a device. Actions get checked arguments only: no action looks at the
  * type of an argument again.
  */
-import { valueProblem } from '../../schema/check-value.ts';
-import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { valueProblem } from '../../primitives/schema/check-value.ts';
+import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import { isNotYet } from '../adapter.ts';
 import type { Arguments } from './action.ts';
 

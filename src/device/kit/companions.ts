@@ -4,8 +4,8 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import { type Certificates, nameIn, ownCertificates } from '../../formats/certificates/certificates.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
+import { type Certificates, nameIn, ownCertificates } from '../../primitives/formats/certificates/certificates.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { WITHOUT_CERTIFICATES } from '../certificate-room.ts';
 import type { ActingConnection } from './acting-device.ts';

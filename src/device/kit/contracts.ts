@@ -4,10 +4,10 @@
  * roles are bound, each step takes the action of the real adapter.
  */
 
-import { isCertificates } from '../../formats/certificates/certificates.ts';
-import { isPublicKey } from '../../keys/public-key.ts';
-import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { type ObjectShape, object, optional, required, withDefault } from '../../schema/shape.ts';
+import { isCertificates } from '../../primitives/formats/certificates/certificates.ts';
+import { isPublicKey } from '../../primitives/keys/public-key.ts';
+import { isWrappedKey } from '../../primitives/keys/wrapped-key.ts';
+import { type ObjectShape, object, optional, required, withDefault } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { AdapterSpec, ContractName } from '../adapter.ts';
 import { artifact, attributes, extractable, key, label, mechanism, optionalKey, permanent } from './arguments.ts';

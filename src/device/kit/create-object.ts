@@ -12,8 +12,8 @@
  * object is read back (`compare`). How objects are found is the same for all actions of a device, so each adapter
  * declares one ObjectFinder.
  */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Forecast, Reconciliation } from '../adapter.ts';
 import { type Action, applied, type Source } from './action.ts';

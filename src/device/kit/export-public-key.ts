@@ -1,10 +1,10 @@
 /**
  * export-public-key returns the public key of an RSA or EC key as PEM, and its SHA-256 so that people can compare it.
  */
-import type { KeyRef } from '../../keys/key-record.ts';
-import { type HalfName, pemFromSpki, spkiSha256 } from '../../keys/public-key.ts';
-import type { Traits } from '../../keys/traits.ts';
-import { object } from '../../schema/shape.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import { type HalfName, pemFromSpki, spkiSha256 } from '../../primitives/keys/public-key.ts';
+import type { Traits } from '../../primitives/keys/traits.ts';
+import { object } from '../../primitives/schema/shape.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { type Action, actionsOver, done } from './action.ts';
 import { key } from './arguments.ts';

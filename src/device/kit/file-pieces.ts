@@ -7,9 +7,9 @@
 import { createHash, type Hash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { DATA_CIPHERS, looksRandom, withoutPadding } from '../../formats/encrypted-data/data-cipher.ts';
-import { beginsOrderly } from '../../formats/encrypted-data/layout-signs.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { DATA_CIPHERS, looksRandom, withoutPadding } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import { beginsOrderly } from '../../primitives/formats/encrypted-data/layout-signs.ts';
 import type { EncryptsData } from '../abilities.ts';
 import type { CryptRequest, CryptResult } from '../adapter.ts';
 import { bulkBytes, discardBytes } from './bulk-bytes.ts';

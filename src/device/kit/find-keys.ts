@@ -2,8 +2,8 @@
  * find-keys returns the keys with a given label, id, class or type. It always reads the device again. Each adapter
  * provides its own `find`.
  */
-import { KEY_CLASSES, KEY_TYPES, type KeyRef, type Locator, labelHex } from '../../keys/key-record.ts';
-import { type Field, object, optional, type Shape } from '../../schema/shape.ts';
+import { KEY_CLASSES, KEY_TYPES, type KeyRef, type Locator, labelHex } from '../../primitives/keys/key-record.ts';
+import { type Field, object, optional, type Shape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import { actionsOver, done } from './action.ts';
 

@@ -2,8 +2,8 @@
  * get-attributes reads the attributes of a key, for conditions and reports. An attribute that the key does not have
  * counts as false.
  */
-import { ATTRIBUTE_NAMES, type KeyRecord, type KeyRef, snakeName } from '../../keys/key-record.ts';
-import { object } from '../../schema/shape.ts';
+import { ATTRIBUTE_NAMES, type KeyRecord, type KeyRef, snakeName } from '../../primitives/keys/key-record.ts';
+import { object } from '../../primitives/schema/shape.ts';
 import type { ActionSpec, OutputSpec } from '../action-spec.ts';
 import { type Action, actionsOver, done } from './action.ts';
 import { key } from './arguments.ts';

@@ -1,8 +1,8 @@
 /** The actions of the contract `kek-holder`, for devices that hand data keys to another device only in plaintext. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { formsOfKey, formsOfName } from '../../keys/key-name.ts';
-import { type KeyRef, labelHex } from '../../keys/key-record.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
+import { type KeyRef, labelHex } from '../../primitives/keys/key-record.ts';
 import type { Finding } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { type Action, actionsOver, block, done } from './action.ts';

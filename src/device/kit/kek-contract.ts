@@ -1,8 +1,8 @@
 /** Declares the actions of the contract `kek-holder`: a device whose keys encrypt data keys (DEKs). */
 
-import { isPublicKey } from '../../keys/public-key.ts';
-import { isWrappedKey } from '../../keys/wrapped-key.ts';
-import { object, optional, required } from '../../schema/shape.ts';
+import { isPublicKey } from '../../primitives/keys/public-key.ts';
+import { isWrappedKey } from '../../primitives/keys/wrapped-key.ts';
+import { object, optional, required } from '../../primitives/schema/shape.ts';
 import { artifact, key, optionalArtifact, permanent } from './arguments.ts';
 
 export const FIND_KEY = {

@@ -1,9 +1,9 @@
 /** Describes an object besides the keys by its content, in the same way for all devices. */
 import { createHash } from 'node:crypto';
-import { certificateFields } from '../../formats/certificates/certificate-fields.ts';
-import { certificateRole } from '../../formats/certificates/certificate-role.ts';
-import { labelText } from '../../keys/key-record.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
+import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
+import { certificateRole } from '../../primitives/formats/certificates/certificate-role.ts';
+import { labelText } from '../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { isPublicObject, type OtherObject } from '../adapter.ts';
 
 /** `content` is null if the device does not show it. Without a salt, a possible secret gets no digest. */

@@ -3,17 +3,17 @@
  * them in `allow-lost`. Devices of a kind that knows no restrictions, such as a cloud service, lose all of them.
  * PKCS#11 devices find out which ones they keep.
  */
-import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../keys/allowed-losses.ts';
-import { type Difference, foreignDifferences } from '../../keys/differences.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
+import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { type Difference, foreignDifferences } from '../../primitives/keys/differences.ts';
+import { isKeyRef } from '../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   namesOf,
   RESTRICTION_NAMES,
   type RestrictionName,
   type Restrictions,
-} from '../../keys/restrictions.ts';
-import { optional } from '../../schema/shape.ts';
+} from '../../primitives/keys/restrictions.ts';
+import { optional } from '../../primitives/schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
 import { type Arguments, block, note } from './action.ts';

@@ -2,9 +2,9 @@
  * Finds the keys that a device has already, by their material and under any name. If several source keys have the same
  * material, a key on the device counts for only one of them: first for the key with the same name, else for the next.
  */
-import type { Fingerprint, FingerprintMethod } from '../../keys/fingerprint.ts';
-import { type Locator, locatorName } from '../../keys/key-record.ts';
-import { addTo } from '../../lists-by-key.ts';
+import type { Fingerprint, FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
 
 type Kind = Pick<Locator, 'class' | 'type'>;
 

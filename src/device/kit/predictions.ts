@@ -1,5 +1,5 @@
 /** Builds the answers of `predict` in the spec of an action. An argument is absent if only the run will know it. */
-import { isKeyRef, labelText } from '../../keys/key-record.ts';
+import { isKeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import type { ActionSpec, PredictedEffect } from '../action-spec.ts';
 
 type Predict = NonNullable<ActionSpec['predict']>;

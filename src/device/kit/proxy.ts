@@ -4,9 +4,9 @@
  */
 import type { Agent } from 'node:http';
 import { BlockList, isIP } from 'node:net';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Secret } from '../../keys/secret.ts';
-import { optional } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
+import { optional } from '../../primitives/schema/shape.ts';
 import type { AgentLimits } from './proxy-tunnel.ts';
 
 export const PROXY_SETTING = optional({

@@ -3,9 +3,9 @@
  * keys need no fingerprint.
  */
 
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { isSameMaterial, type Locator } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { isSameMaterial, type Locator } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 
 /**
  * Returns groups of keys with the same material. Keys without a fingerprint count as copies if they also have the same

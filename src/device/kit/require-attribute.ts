@@ -10,8 +10,8 @@ import {
   type KeyRef,
   kebabName,
   type Locator,
-} from '../../keys/key-record.ts';
-import { object, required, withDefault } from '../../schema/shape.ts';
+} from '../../primitives/keys/key-record.ts';
+import { object, required, withDefault } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { type Action, actionsOver, done } from './action.ts';

@@ -1,6 +1,6 @@
 /** The action of the contract key-holder, for devices that store no certificates. */
 
-import type { KeyRef } from '../../keys/key-record.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { Finding } from '../adapter.ts';
 import { isOneDevice } from '../serial-numbers.ts';
 import { type ActingConnection, saltOf } from './acting-device.ts';

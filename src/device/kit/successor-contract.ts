@@ -1,6 +1,6 @@
 /** Declares the actions of the contract `key-generator`. The folder successors has the code that devices share. */
-import { isCertificates } from '../../formats/certificates/certificates.ts';
-import { object, optional, path, required, withDefault } from '../../schema/shape.ts';
+import { isCertificates } from '../../primitives/formats/certificates/certificates.ts';
+import { object, optional, path, required, withDefault } from '../../primitives/schema/shape.ts';
 import { attributes, key, optionalArtifact, optionalKey, permanent } from './arguments.ts';
 import { CREATES_KEY } from './create-object.ts';
 import { allowLost } from './lost-restrictions.ts';

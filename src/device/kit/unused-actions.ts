@@ -2,8 +2,8 @@
  * record-unused is step 2 of the retirement for a key that cannot be switched off. Neither it nor withdraw-unused calls
  * the device. Their effect is their entry in the journal, from which the ledger learns when the waiting time began.
  */
-import { inWords, type KeyRef } from '../../keys/key-record.ts';
-import { object, required } from '../../schema/shape.ts';
+import { inWords, type KeyRef } from '../../primitives/keys/key-record.ts';
+import { object, required } from '../../primitives/schema/shape.ts';
 import type { ActionResult } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { actionsOver, applied, done } from './action.ts';

@@ -15,10 +15,10 @@ import {
   USAGE_ATTRIBUTES,
   type Usage,
   usesIn,
-} from '../../keys/key-record.ts';
-import { hasUnknownUses } from '../../keys/unknown-uses.ts';
-import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
-import { object, required } from '../../schema/shape.ts';
+} from '../../primitives/keys/key-record.ts';
+import { hasUnknownUses } from '../../primitives/keys/unknown-uses.ts';
+import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import { object, required } from '../../primitives/schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { ABSENT, actionsOver, ambiguous, applied, block, done, note, routineNote } from './action.ts';

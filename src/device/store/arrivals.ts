@@ -1,7 +1,7 @@
 /** Finds out for a plan which keys a store has already, under any name, and which names other keys have taken. */
-import { type Fingerprint, type FingerprintMethod, fingerprintOf } from '../../keys/fingerprint.ts';
-import { type KeyRef, labelText } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
+import { type Fingerprint, type FingerprintMethod, fingerprintOf } from '../../primitives/keys/fingerprint.ts';
+import { type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import { type Finding, fingerprintsFor } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';
 import { block } from '../kit/action.ts';

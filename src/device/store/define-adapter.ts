@@ -1,8 +1,8 @@
 /** Makes an Adapter from a KeyStore and its actions. */
 
-import type { Secret } from '../../keys/secret.ts';
-import type { ArgsOf, ObjectShape } from '../../schema/shape.ts';
-import { traced } from '../../storage/trace.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
+import type { ArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
+import { traced } from '../../primitives/storage/trace.ts';
 import type { Adapter, Driver, KeyDevice } from '../adapter.ts';
 import type { Conventions } from '../conventions.ts';
 import { specsOf, tableOf } from '../kit/action.ts';

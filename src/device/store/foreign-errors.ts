@@ -2,7 +2,7 @@
  * The engine repeats a call only if its error says that nothing has changed. An adapter that forgets to say what has
  * happened must not cause a second copy, so silence means "unknown" here.
  */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 /**
  * read: the call changes nothing. change: it may have changed the device. changed: it has, and something else failed.

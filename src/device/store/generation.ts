@@ -1,9 +1,9 @@
 /** The actions that generate keys in a KeyStore: the unwrapping pair of a target, and the canaries of a source. */
 
-import { CURVES } from '../../keys/key-record.ts';
-import { CURVE_PARAMETERS } from '../../keys/key-types.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
-import { type LastingArgsOf, type ObjectShape, object, required } from '../../schema/shape.ts';
+import { CURVES } from '../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../primitives/keys/key-types.ts';
+import { spkiSha256 } from '../../primitives/keys/public-key.ts';
+import { type LastingArgsOf, type ObjectShape, object, required } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import { blocks, done } from '../kit/action.ts';
 import { extractablePair, label } from '../kit/arguments.ts';

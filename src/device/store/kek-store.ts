@@ -1,8 +1,8 @@
 /** Derives the contract `kek-holder` and the ability `HoldsKeks` from the field `dataKeys` of an adapter. */
 
-import { hexDigits } from '../../encoding/hex.ts';
-import { labelWithoutVersion } from '../../keys/key-name.ts';
-import { type KeyRef, labelText } from '../../keys/key-record.ts';
+import { hexDigits } from '../../primitives/encoding/hex.ts';
+import { labelWithoutVersion } from '../../primitives/keys/key-name.ts';
+import { type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import type { HoldsKeks, ShowsPaddings } from '../abilities.ts';
 import { findKeyAmong, neverRewrapsInside } from '../kit/kek-actions.ts';
 import { unusableStateOf } from './key-states.ts';

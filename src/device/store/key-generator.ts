@@ -1,11 +1,11 @@
 /** The actions with which a KeyStore generates successors, signs their CSRs, and takes their certificates. */
 
-import type { SignatureHash } from '../../formats/certificates/x509-parts.ts';
-import { keyDifference } from '../../keys/differences.ts';
-import { impossibleUses } from '../../keys/idle-uses.ts';
-import { type KeyRef, labelText, usesIn } from '../../keys/key-record.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
-import type { LastingArgsOf, ObjectShape } from '../../schema/shape.ts';
+import type { SignatureHash } from '../../primitives/formats/certificates/x509-parts.ts';
+import { keyDifference } from '../../primitives/keys/differences.ts';
+import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
+import { type KeyRef, labelText, usesIn } from '../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../primitives/keys/public-key.ts';
+import type { LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { Finding, Outputs } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';

@@ -1,8 +1,8 @@
 /** The actions with which a KeyStore hands out its keys, wrapped under the public key of another device. */
-import type { Certificates } from '../../formats/certificates/certificates.ts';
-import { usageOf } from '../../keys/key-record.ts';
-import { modulusBits, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../keys/public-key.ts';
-import type { WrappedKey } from '../../keys/wrapped-key.ts';
+import type { Certificates } from '../../primitives/formats/certificates/certificates.ts';
+import { usageOf } from '../../primitives/keys/key-record.ts';
+import { modulusBits, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../primitives/keys/public-key.ts';
+import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { blocks, done } from '../kit/action.ts';
 import { sourceCompanions } from '../kit/companions.ts';
 import { IMPORT_PUBLIC_KEY, WRAP_KEY } from '../kit/contracts.ts';

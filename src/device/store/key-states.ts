@@ -1,6 +1,6 @@
 /** Says what follows from the `state` of a key in a key service, for its use, its deletion and its name. */
 import { createHash } from 'node:crypto';
-import { type KeyRef, locatorName } from '../../keys/key-record.ts';
+import { type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
 import type { Mark } from '../adapter.ts';
 import type { KeyState, KeyStore, StoredKey, StoreFacts } from './key-store.ts';
 

@@ -2,8 +2,8 @@
  * The small port for the authors of adapters. They write a KeyStore, and `defineAdapter` derives the whole KeyDevice
  * from it: the inventory, the search by locator and by mark, and the proof of what a lost call has done.
  */
-import type { EcbSample, FingerprintMethod } from '../../keys/fingerprint.ts';
-import type { KeyAttributes, KeyType, NamedCurve, Versions } from '../../keys/key-record.ts';
+import type { EcbSample, FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
+import type { KeyAttributes, KeyType, NamedCurve, Versions } from '../../primitives/keys/key-record.ts';
 import type { Capabilities, Trust } from '../adapter.ts';
 
 /** No two keys of a store may have the same class, label and id. */

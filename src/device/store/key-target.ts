@@ -1,10 +1,17 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { foreignDifferences, keyDifference } from '../../keys/differences.ts';
-import { type KeyRef, keyAttributes, labelText, USAGE_ATTRIBUTES, type Usage, usageOf } from '../../keys/key-record.ts';
-import type { WrappedKey } from '../../keys/wrapped-key.ts';
-import { type LastingArgsOf, object, optional } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { foreignDifferences, keyDifference } from '../../primitives/keys/differences.ts';
+import {
+  type KeyRef,
+  keyAttributes,
+  labelText,
+  USAGE_ATTRIBUTES,
+  type Usage,
+  usageOf,
+} from '../../primitives/keys/key-record.ts';
+import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
+import { type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
 import { done, note } from '../kit/action.ts';
 import { targetCompanions } from '../kit/companions.ts';
 import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';

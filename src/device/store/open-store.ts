@@ -1,9 +1,14 @@
 /** Translates between the keys of a KeyStore and the locators, records and fingerprints that keyferry uses. */
 import { setTimeout } from 'node:timers/promises';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { type ErrorDetails, KeyferryError } from '../../errors/keyferry-error.ts';
-import { type Fingerprint, type FingerprintMethod, fingerprintOf, PROBE_BLOCKS } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../keys/key-record.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import {
+  type Fingerprint,
+  type FingerprintMethod,
+  fingerprintOf,
+  PROBE_BLOCKS,
+} from '../../primitives/keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { fingerprintsFor } from '../adapter.ts';
 import type { CallLimit } from './call-limit.ts';
 import { unusableStateOf } from './key-states.ts';

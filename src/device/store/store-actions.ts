@@ -1,8 +1,8 @@
 /** The actions that every KeyStore has, and the way in which its own actions create keys. */
 
 import { randomBytes } from 'node:crypto';
-import { type KeyRef, type KeyType, labelHex } from '../../keys/key-record.ts';
-import type { ObjectShape } from '../../schema/shape.ts';
+import { type KeyRef, type KeyType, labelHex } from '../../primitives/keys/key-record.ts';
+import type { ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionResult, Remains } from '../adapter.ts';
 import { ABSENT, type Action, actionsOver, ambiguous, applied, done, markerOf, type Source } from '../kit/action.ts';
 import { wantedId } from '../kit/arguments.ts';

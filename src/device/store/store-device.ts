@@ -1,6 +1,6 @@
 /** Derives the methods of a KeyDevice from a KeyStore. */
-import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../keys/fingerprint.ts';
-import { KeyNotes } from '../../keys/key-notes.ts';
+import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import {
   carriesMark,
   isKeyRef,
@@ -9,7 +9,7 @@ import {
   type KeyRef,
   type Locator,
   labelHex,
-} from '../../keys/key-record.ts';
+} from '../../primitives/keys/key-record.ts';
 import type {
   ActionCall,
   ActionResult,

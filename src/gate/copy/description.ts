@@ -6,8 +6,8 @@
  */
 import type { SampleResult } from '../../device/abilities.ts';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
-import type { KeyRecord, Usage } from '../../keys/key-record.ts';
-import type { Restrictions } from '../../keys/restrictions.ts';
+import type { KeyRecord, Usage } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import type { Answered, Judged } from '../certificate-folder.ts';
 
 interface Known<Value> {

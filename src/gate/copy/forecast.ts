@@ -4,8 +4,8 @@
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { changesFormat, conventionsOf, type DeviceConventions, RSA_PADDINGS } from '../../device/conventions.ts';
-import { type Usage, usesIn } from '../../keys/key-record.ts';
-import type { Restrictions } from '../../keys/restrictions.ts';
+import { type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import type { GateContext } from '../context.ts';
 import type { OldKey } from '../old-key.ts';
 import {

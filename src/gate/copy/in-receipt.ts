@@ -3,8 +3,8 @@ import { relative } from 'node:path';
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { DeviceConventions } from '../../device/conventions.ts';
 import { ASK_AGAIN, conventionsIn, type ExaminedCopy } from '../../device/receipts.ts';
-import type { Usage } from '../../keys/key-record.ts';
-import type { Restrictions } from '../../keys/restrictions.ts';
+import type { Usage } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import {
   CANNOT_HAVE,
   type Certificates,

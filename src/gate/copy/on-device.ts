@@ -2,11 +2,11 @@
 import { relative } from 'node:path';
 import { hasAliases } from '../../device/abilities.ts';
 import { changesFormat, conventionsOf, type DeviceConventions } from '../../device/conventions.ts';
-import { fingerprintOf } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../keys/key-record.ts';
-import { kmsUsageOf } from '../../keys/kms-usage.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
-import { onCode, saltBytes } from '../../proof/material.ts';
+import { onCode, saltBytes } from '../../device/proof/material.ts';
+import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import { kmsUsageOf } from '../../primitives/keys/kms-usage.ts';
+import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';

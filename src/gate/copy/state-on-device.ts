@@ -1,8 +1,8 @@
 /** Answers for the uses, restrictions and users of a key that was just read from an open device. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf, type DeviceConventions } from '../../device/conventions.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import type { Restrictions } from '../../keys/restrictions.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import { CANNOT_HAVE, type CopyState, type Fact, known, type SureFact, type Users, type Uses } from './description.ts';
 
 export const WITH_SHARING = { kcv: false, sharing: true };

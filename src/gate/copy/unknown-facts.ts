@@ -1,5 +1,5 @@
 /** Decides for all needs what follows from a fact that nobody knows. */
-import type { Finding } from '../../ledger/findings.ts';
+import type { Finding } from '../../records/ledger/findings.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import type { CopyDescription, Unknown } from './description.ts';

@@ -3,12 +3,13 @@
  * cannot be switched off gives no such warning. So a person must state that it is unused, about exactly this material,
  * and the audit log of its device must not contradict that statement.
  */
-import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import { whyNoStatement } from '../../keys/statement.ts';
-import { WITHOUT_SWITCH_OFF } from '../../keys/working-key.ts';
-import type { UnusedStatement } from '../../ledger/facts.ts';
-import { outOfService } from '../../ledger/out-of-service.ts';
-import { oldKeyHas, saltBytes } from '../../proof/material.ts';
+
+import { oldKeyHas, saltBytes } from '../../device/proof/material.ts';
+import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
+import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import type { UnusedStatement } from '../../records/ledger/facts.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 

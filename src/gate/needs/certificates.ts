@@ -2,7 +2,7 @@
 
 import { relative } from 'node:path';
 import type { OtherObject } from '../../device/adapter.ts';
-import { changesInWords, sortedChanges } from '../../keys/certificate-changes.ts';
+import { changesInWords, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { asksForParts, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import type { Judged } from '../certificate-folder.ts';

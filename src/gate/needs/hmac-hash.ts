@@ -6,8 +6,8 @@ import {
   impliesSha256,
   isHmacKey,
   namedHash,
-} from '../../keys/hmac-hash.ts';
-import { namedKey } from '../../plan-model/key-list.ts';
+} from '../../primitives/keys/hmac-hash.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import type { CopyDescription } from '../copy/description.ts';

@@ -1,9 +1,9 @@
 /** An old key needs a compared copy or a successor. A copy that is taken back needs its source. */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { type AttributeName, type KeyRecord, shownName } from '../../keys/key-record.ts';
-import { recogniseKey } from '../../keys/recognise-key.ts';
-import { materialOf, oldKeyHas, readIfThere } from '../../proof/material.ts';
-import { ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
+import { materialOf, oldKeyHas, readIfThere } from '../../device/proof/material.ts';
+import { ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
+import { type AttributeName, type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
 import { type Answer, type Met, met, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { unexpectedLabel } from '../name-owner.ts';

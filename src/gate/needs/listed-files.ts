@@ -3,7 +3,7 @@
  * listed-data.ts finds the files of a key, and tries their readers. It is loaded only if a list names files.
  */
 
-import type { Finding } from '../../ledger/findings.ts';
+import type { Finding } from '../../records/ledger/findings.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk, type ObjectAtRisk } from '../at-risk.ts';
 import { type Copy, copiesOf } from '../find-substitute.ts';

@@ -2,7 +2,7 @@
  * On some devices, a key has one usage for ever. That must be the usage in its row. `allow_lost` cannot show a mistake
  * here, because it counts for all keys, and other rows may need consent to the opposite loss.
  */
-import { namedKey, USAGE_COLUMN } from '../../plan-model/key-list.ts';
+import { namedKey, USAGE_COLUMN } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';

@@ -11,8 +11,8 @@
  * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an equal id,
  * nor a second name, whose id would find nothing.
  */
-import { NAME_LOSS } from '../../keys/allowed-losses.ts';
-import { type Locator, labelText } from '../../keys/key-record.ts';
+import { NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
+import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
 import { type Answer, met, notConcerned, type Open, open } from '../answers.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';

@@ -1,5 +1,5 @@
 /** Another computer of the same database can have other lists, files or logins, so its objections hold here too. */
-import type { Finding } from '../../ledger/findings.ts';
+import type { Finding } from '../../records/ledger/findings.ts';
 import { type Answer, notConcerned, open } from '../answers.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 

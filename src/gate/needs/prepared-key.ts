@@ -1,6 +1,6 @@
 /** Applications use the key that people have prepared in a key service, so no other copy serves them. */
-import { keyIdInCell } from '../../ledger/prepared-keys.ts';
-import { namedKey, PREPARED_COLUMN } from '../../plan-model/key-list.ts';
+import { keyIdInCell } from '../../records/ledger/prepared-keys.ts';
+import { namedKey, PREPARED_COLUMN } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';

@@ -1,7 +1,7 @@
 /** A pair that had a public object needs it beside its copy or successor too. The need `uses` asks this. */
 import { conventionsOf } from '../../device/conventions.ts';
-import type { Usage } from '../../keys/key-record.ts';
-import { rollbacksOf } from '../../ledger/way-back.ts';
+import type { Usage } from '../../primitives/keys/key-record.ts';
+import { rollbacksOf } from '../../records/ledger/way-back.ts';
 import { type Answer, met, open } from '../answers.ts';
 import { asksForParts, type KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, valueIn } from '../copy/description.ts';

@@ -9,13 +9,13 @@
  * A statement holds only for the old key and the successor for which it has first counted.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import { spkiSha256 } from '../../keys/public-key.ts';
-import type { TrustStatement } from '../../ledger/current-migration.ts';
-import type { Said, TrustedKeys } from '../../ledger/trust-record.ts';
-import { needsTrustStatement, type SignerKind, signerKind } from '../../ledger/trust-rule.ts';
-import { namedKey } from '../../plan-model/key-list.ts';
-import { onCode } from '../../proof/material.ts';
+import { onCode } from '../../device/proof/material.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../primitives/keys/public-key.ts';
+import type { TrustStatement } from '../../records/ledger/current-migration.ts';
+import type { Said, TrustedKeys } from '../../records/ledger/trust-record.ts';
+import { needsTrustStatement, type SignerKind, signerKind } from '../../records/ledger/trust-rule.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { valueIn } from '../copy/description.ts';

@@ -5,8 +5,8 @@
 
 import { carriesKeys } from '../../device/abilities.ts';
 import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/conventions.ts';
-import { canReadData, type Usage, usesIn } from '../../keys/key-record.ts';
-import { isOff } from '../../ledger/entry.ts';
+import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import { isOff } from '../../records/ledger/entry.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { describedCopies } from '../copy/describe.ts';

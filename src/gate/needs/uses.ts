@@ -4,12 +4,12 @@
  */
 
 import { conventionsOf } from '../../device/conventions.ts';
-import { isHmacKey } from '../../keys/hmac-hash.ts';
-import { impossibleUses } from '../../keys/idle-uses.ts';
-import { ENCRYPTING, type KeyRecord, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
-import { FINDINGS } from '../../ledger/findings.ts';
-import { outOfService } from '../../ledger/out-of-service.ts';
-import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
+import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
+import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
+import { ENCRYPTING, type KeyRecord, shownName, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, valueIn } from '../copy/description.ts';

@@ -5,12 +5,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
 import { isNotYet } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { changeInWords, isRenaming } from '../../keys/attribute-change.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
-import { CANARY, type CountedEffect, type Effect, type ItemEffect, UNKNOWN } from '../../plan-model/effects.ts';
 import { isInContract } from '../../playbook/bind-contracts.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { changeInWords, isRenaming } from '../../primitives/keys/attribute-change.ts';
+import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import { CANARY, type CountedEffect, type Effect, type ItemEffect, UNKNOWN } from '../../records/plans/effects.ts';
 import { outlastsRollback } from '../steps/lasting-steps.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';

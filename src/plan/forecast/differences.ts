@@ -1,9 +1,9 @@
 /** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
 
-import { type Difference, isHistory } from '../../keys/differences.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { MAX_NAMED_KEYS, usesInWords } from '../../plan-model/lost-uses.ts';
-import type { CountedDifference } from '../../plan-model/model.ts';
+import { type Difference, isHistory } from '../../primitives/keys/differences.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';
+import type { CountedDifference } from '../../records/plans/model.ts';
 
 const lossesByUsage = (differences: readonly Difference[]): readonly Difference[] =>
   differences.filter(({ usage }) => usage !== undefined);

@@ -1,9 +1,9 @@
 /** Warns before a run whose results do not fit on their disk. */
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import { statIfThere } from '../../storage/read-file.ts';
+import { statIfThere } from '../../primitives/storage/read-file.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 
 /** The results lie beside their files. Returns a warning for each disk that has no room for all of them. */
 export async function roomWarnings(items: readonly PlanItem[], { each }: Playbook): Promise<readonly string[]> {

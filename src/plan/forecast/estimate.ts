@@ -2,9 +2,9 @@
 
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { BoundDevice, Capabilities, Trust } from '../../device/adapter.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { mayRun, previewArguments } from '../steps/preview-arguments.ts';
 import { batchesOf } from './ramp.ts';
 

@@ -1,14 +1,14 @@
 /** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
 
-import { quantity } from '../../encoding/quantities.ts';
-import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../keys/differences.ts';
-import { KeyNotes } from '../../keys/key-notes.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { pinnedDocument } from '../../plan-model/digest.ts';
-import { finalEffectSentences } from '../../plan-model/effects.ts';
-import { isLostUse, lostUseSentences, newKeysInWords } from '../../plan-model/lost-uses.ts';
-import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../plan-model/model.ts';
-import { fillsExistingKeys, sourceFate, workOf } from '../../plan-model/work.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../primitives/keys/differences.ts';
+import { KeyNotes } from '../../primitives/keys/key-notes.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { pinnedDocument } from '../../records/plans/digest.ts';
+import { finalEffectSentences } from '../../records/plans/effects.ts';
+import { isLostUse, lostUseSentences, newKeysInWords } from '../../records/plans/lost-uses.ts';
+import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../records/plans/model.ts';
+import { fillsExistingKeys, sourceFate, workOf } from '../../records/plans/work.ts';
 import { DifferenceCounter, differenceSentences } from './differences.ts';
 
 const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>

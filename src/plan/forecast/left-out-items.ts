@@ -1,10 +1,11 @@
 /** Says which steps will not run for the items whose work a condition leaves out. */
-import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { hasCause } from '../../plan-model/causes.ts';
-import { itemName, type PlanItem } from '../../plan-model/model.ts';
+
 import type { Playbook } from '../../playbook/model.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { hasCause } from '../../records/plans/causes.ts';
+import { itemName, type PlanItem } from '../../records/plans/model.ts';
 
 const NAMED_ITEMS = 3;
 

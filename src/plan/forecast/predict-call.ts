@@ -1,11 +1,18 @@
 /** Predicts what one call does to a device or to files, from its arguments and its preview. It asks no device. */
 import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
 import { type Finding, isNotYet } from '../../device/adapter.ts';
-import type { AttributeChange } from '../../keys/attribute-change.ts';
-import { isKeyRef, isObjectClass, type KeyClass, type KeyRef, labelText, renamed } from '../../keys/key-record.ts';
-import { OBJECT_NOUNS } from '../../keys/other-object.ts';
-import type { EffectName } from '../../plan-model/effects.ts';
 import type { Step } from '../../playbook/model.ts';
+import type { AttributeChange } from '../../primitives/keys/attribute-change.ts';
+import {
+  isKeyRef,
+  isObjectClass,
+  type KeyClass,
+  type KeyRef,
+  labelText,
+  renamed,
+} from '../../primitives/keys/key-record.ts';
+import { OBJECT_NOUNS } from '../../primitives/keys/other-object.ts';
+import type { EffectName } from '../../records/plans/effects.ts';
 import { keyRemovals } from '../steps/own-keys.ts';
 
 /** Says what a call of set-attribute means for its key. */

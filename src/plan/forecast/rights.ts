@@ -1,6 +1,6 @@
 /** Says who gets the use of a key, and which tags it gets. All adapters share the names of these arguments. */
 import { isNotYet } from '../../device/adapter.ts';
-import { UNKNOWN } from '../../plan-model/effects.ts';
+import { UNKNOWN } from '../../records/plans/effects.ts';
 import type { PreviewedCall } from './predict-call.ts';
 
 /** Maps the arguments to their words in a plan. */

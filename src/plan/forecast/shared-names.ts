@@ -1,9 +1,9 @@
 /** Warns if a plan gives one name to keys that have different names now. Devices with unique names block such keys. */
-import { quantity } from '../../encoding/quantities.ts';
-import { namesAndMore } from '../../encoding/wording.ts';
-import { addTo } from '../../lists-by-key.ts';
-import { type CountedEffect, newKeysOf } from '../../plan-model/effects.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { type CountedEffect, newKeysOf } from '../../records/plans/effects.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 
 const MAX_WARNINGS = 3;
 

@@ -1,14 +1,21 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
 
 import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { identityOf } from '../../device/proof/material.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
 import { lossesOf, usesToInherit } from '../../gate/weakness.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, locatorName, renamed, usesIn } from '../../keys/key-record.ts';
-import { FINDINGS } from '../../ledger/findings.ts';
 import type { Step } from '../../playbook/model.ts';
-import { identityOf } from '../../proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import {
+  isKeyRef,
+  type KeyRecord,
+  type KeyRef,
+  locatorName,
+  renamed,
+  usesIn,
+} from '../../primitives/keys/key-record.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Draft } from '../draft.ts';
 import {
   factOf,

@@ -3,17 +3,17 @@
  * new keys.
  */
 
-import { count, quantity } from '../../encoding/quantities.ts';
-import { firstNames, namesAndMore } from '../../encoding/wording.ts';
-import { canReadData, type KeyRecord, shownName } from '../../keys/key-record.ts';
-import type { KeyEntry } from '../../ledger/entry.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { isDataDone, type OldData } from '../../ledger/listed-files.ts';
-import { statementIn } from '../../ledger/run-facts.ts';
-import { addTo } from '../../lists-by-key.ts';
-import { statementOf } from '../../plan-model/key-list.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames, namesAndMore } from '../../primitives/encoding/wording.ts';
+import { canReadData, type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { isDataDone, type OldData } from '../../records/ledger/listed-files.ts';
+import { statementIn } from '../../records/ledger/run-facts.ts';
+import { statementOf } from '../../records/plans/key-list.ts';
+import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 import { deletesSource } from '../steps/routes.ts';
 
 /** The warning names at most this many keys. */

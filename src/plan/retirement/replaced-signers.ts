@@ -1,16 +1,16 @@
 /** Tells people what follows if signing keys are replaced. Surveys and plans say it before the successors exist. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { DeviceIndex } from '../../gate/device-index.ts';
-import { type KeyRecord, shownName, usesIn } from '../../keys/key-record.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { isSigner, type Roles, type SignerKind, signerKind } from '../../ledger/trust-rule.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { type KeyRecord, shownName, usesIn } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { isSigner, type Roles, type SignerKind, signerKind } from '../../records/ledger/trust-rule.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { deletesSource } from '../steps/routes.ts';
 
 const NAMED = 5;

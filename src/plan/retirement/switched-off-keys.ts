@@ -4,17 +4,17 @@
  * the other site may have the key already, and lack nothing but a renewed certificate.
  */
 
-import { count } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { lossesIn } from '../../keys/allowed-losses.ts';
-import { impossibleUses } from '../../keys/idle-uses.ts';
-import { isKeyRef, type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } from '../../keys/key-record.ts';
-import { isPublicKey } from '../../keys/public-key.ts';
-import type { KeyEntry } from '../../ledger/entry.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { switchingRuns, wayToSwitchOn } from '../../ledger/way-back.ts';
-import type { PlanItem, PlanStepLine } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import { count } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
+import { isKeyRef, type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
+import { isPublicKey } from '../../primitives/keys/public-key.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
+import type { PlanItem, PlanStepLine } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { factOf } from '../steps/gated-steps.ts';

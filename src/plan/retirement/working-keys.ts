@@ -1,15 +1,15 @@
 /** Says in a plan, and in the text that approvers sign, which of its keys cannot be switched off. */
 import type { BoundDevice } from '../../device/adapter.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { firstNames } from '../../encoding/wording.ts';
-import { type KeyRecord, shownName } from '../../keys/key-record.ts';
-import { NO_WARNING } from '../../keys/working-key.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { doubtsAbout, usesSinceStep2 } from '../../ledger/usage-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import { refOn } from '../../device/proof/material.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import { refOn } from '../../proof/material.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { NO_WARNING } from '../../primitives/keys/working-key.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { doubtsAbout, usesSinceStep2 } from '../../records/ledger/usage-record.ts';
+import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 
 const NAMED = 3;
 

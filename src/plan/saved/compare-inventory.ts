@@ -3,8 +3,9 @@
 import { arrivalOf, copiesVersions } from '../../device/action-spec.ts';
 import type { BoundDevice, Outputs } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { FingerprintMethod } from '../../keys/fingerprint.ts';
+import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
 import {
   ATTRIBUTE_NAMES,
   attributeFromKebab,
@@ -16,12 +17,11 @@ import {
   locatorDigest,
   locatorName,
   shownName,
-} from '../../keys/key-record.ts';
-import { HIDDEN, RESTRICTION_NAMES } from '../../keys/restrictions.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
-import { workOf } from '../../plan-model/work.ts';
-import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+} from '../../primitives/keys/key-record.ts';
+import { HIDDEN, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
+import { workOf } from '../../records/plans/work.ts';
 import { decideItems } from '../decide-items.ts';
 import type { MakePlanOptions } from '../plan-options.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';

@@ -3,17 +3,17 @@
  * an ordinary plan file, then the rows of the list, and then the other objects.
  */
 import { existsSync, statSync } from 'node:fs';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { documentDigest, ItemsHash } from '../../plan-model/digest.ts';
-import type { KeyRow } from '../../plan-model/key-list.ts';
+import type { Json } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { documentDigest, ItemsHash } from '../../records/plans/digest.ts';
+import type { KeyRow } from '../../records/plans/key-list.ts';
 import {
   MIGRATION_PLAN_FORMAT,
   type MigrationPlan,
   type MigrationPlanHead,
   type OtherObject,
   type SavedStage,
-} from '../../plan-model/migration-plan.ts';
-import type { Json } from '../../playbook/model.ts';
+} from '../../records/plans/migration-plan.ts';
 import { altered, type Line, planLines, readPlan, withLinesOf, writePlanLines } from './plan-file.ts';
 
 type Body = Omit<MigrationPlan, 'head'>;

@@ -1,6 +1,6 @@
 /** A pin holds a new plan to the promises of a saved one. pinned-items.ts creates it. */
-import type { KeyRecord } from '../../keys/key-record.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 
 export interface Pin {
   /** The new plan has the same devices, inputs and salt. */

@@ -1,12 +1,12 @@
 /** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
 import { isDeepStrictEqual } from 'node:util';
-import { type KeyRecord, locatorDigest, locatorName } from '../../keys/key-record.ts';
-import { SKIP_REASONS } from '../../plan-model/causes.ts';
-import { newNameInWords, PREPARED_COLUMN, USAGE_COLUMN } from '../../plan-model/key-list.ts';
-import { mayExpose, promisedItems, type SavedStage } from '../../plan-model/migration-plan.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
-import { releaseField } from '../../plan-model/release-field.ts';
 import type { Step } from '../../playbook/model.ts';
+import { type KeyRecord, locatorDigest, locatorName } from '../../primitives/keys/key-record.ts';
+import { SKIP_REASONS } from '../../records/plans/causes.ts';
+import { newNameInWords, PREPARED_COLUMN, USAGE_COLUMN } from '../../records/plans/key-list.ts';
+import { mayExpose, promisedItems, type SavedStage } from '../../records/plans/migration-plan.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
+import { releaseField } from '../../records/plans/release-field.ts';
 import { fileDifference, keyDifference } from './compare-inventory.ts';
 import type { Pin } from './pin.ts';
 

@@ -5,9 +5,12 @@
  */
 
 import { closeSync, readSync } from 'node:fs';
-import { canonicalJson } from '../../encoding/canonical-json.ts';
-import { quotedPath } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { Json } from '../../playbook/model.ts';
+import { canonicalJson } from '../../primitives/encoding/canonical-json.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { openRegularFile, readNamedFile, textFrom } from '../../primitives/storage/read-file.ts';
+import { inBlocks, writeWholeFile } from '../../primitives/storage/write-file.ts';
 import {
   compactItem,
   digestDocument,
@@ -15,12 +18,9 @@ import {
   ItemsHash,
   itemLine,
   pinnedDocument,
-} from '../../plan-model/digest.ts';
-import { withItemCauses, withWarningCauses } from '../../plan-model/earlier-causes.ts';
-import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../plan-model/model.ts';
-import type { Json } from '../../playbook/model.ts';
-import { openRegularFile, readNamedFile, textFrom } from '../../storage/read-file.ts';
-import { inBlocks, writeWholeFile } from '../../storage/write-file.ts';
+} from '../../records/plans/digest.ts';
+import { withItemCauses, withWarningCauses } from '../../records/plans/earlier-causes.ts';
+import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
 
 const LINK_DIGITS = 16;
 const SUFFIX = /,"link":"([0-9a-f]{16})"\}$/;

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path';
 import { FILES } from '../../device/built-in/built-ins.ts';
-import type { Plan, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import type { Plan, PlanItem } from '../../records/plans/model.ts';
 import { itemScope, keyScope } from '../selection/sources.ts';
 import { isTemplateKnown, mayRun, templateReferences, templateValue } from '../steps/preview-arguments.ts';
 

@@ -2,12 +2,12 @@
  * Says which keys of the source device a playbook leaves out, and what the operator can change if it was not meant to.
  */
 
-import { count } from '../../encoding/quantities.ts';
-import { quoted } from '../../encoding/shell-word.ts';
-import { firstNames, namesAndMore } from '../../encoding/wording.ts';
-import { shownName } from '../../keys/key-record.ts';
-import type { Warning } from '../../plan-model/causes.ts';
 import type { Expression, Playbook, Scope } from '../../playbook/model.ts';
+import { count } from '../../primitives/encoding/quantities.ts';
+import { quoted } from '../../primitives/encoding/shell-word.ts';
+import { firstNames, namesAndMore } from '../../primitives/encoding/wording.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
+import type { Warning } from '../../records/plans/causes.ts';
 import { losesKeys } from '../plan-findings.ts';
 import { keyScope, type OverKeys, type SourceKey } from './sources.ts';
 

@@ -1,11 +1,14 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
-import { formsOfKey, formsOfName, formsOfOldest } from '../../keys/key-name.ts';
-import { type KeyRecord, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
-import { underFormerNames } from '../../keys/renames.ts';
-import { hasFixedUses } from '../../keys/working-key.ts';
-import type { TrustStatement } from '../../ledger/current-migration.ts';
-import { addTo } from '../../lists-by-key.ts';
+import type { Playbook } from '../../playbook/model.ts';
+import { formsOfKey, formsOfName, formsOfOldest } from '../../primitives/keys/key-name.ts';
+import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
+import { underFormerNames } from '../../primitives/keys/renames.ts';
+import { hasFixedUses } from '../../primitives/keys/working-key.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { nearest } from '../../primitives/schema/nearest.ts';
+import { GuessedNames } from '../../primitives/storage/guessed-letters.ts';
+import type { TrustStatement } from '../../records/ledger/current-migration.ts';
 import {
   type KeyList,
   type KeyRow,
@@ -18,10 +21,7 @@ import {
   preparedCellIn,
   statementOf,
   trustStatementOf,
-} from '../../plan-model/key-list.ts';
-import type { Playbook } from '../../playbook/model.ts';
-import { nearest } from '../../schema/nearest.ts';
-import { GuessedNames } from '../../storage/guessed-letters.ts';
+} from '../../records/plans/key-list.ts';
 import { halvesAmong } from './halves.ts';
 import { isInWave } from './read-key-list.ts';
 import { LISTED_CLASSES } from './vendor-spellings.ts';

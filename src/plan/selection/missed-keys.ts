@@ -3,11 +3,11 @@
  * backup does so. With `not-empty`, a playbook asks for at least one.
  */
 
-import { isAlreadyThere, type StoredItem } from '../../journal/journal.ts';
-import { pinnedDocument } from '../../plan-model/digest.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
-import { fillsExistingKeys, nounOf, verbsOf } from '../../plan-model/work.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
+import { pinnedDocument } from '../../records/plans/digest.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+import { fillsExistingKeys, nounOf, verbsOf } from '../../records/plans/work.ts';
 
 type RecordedItem = Pick<StoredItem, 'item' | 'state' | 'reason'>;
 type Plan = Partial<Pick<PlanHead, 'document'>>;

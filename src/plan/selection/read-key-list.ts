@@ -1,15 +1,30 @@
 /** Reads the file of `--keys`: a workbook (xlsx), CSV, or one name or PKCS#11 URI in each line. */
 
 import { basename } from 'node:path';
-import { hexDigits } from '../../encoding/hex.ts';
-import { isPkcs11Uri, parsePkcs11Uri } from '../../encoding/pkcs11-uri.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { namesAndMore } from '../../encoding/wording.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { Problems, summarise } from '../../errors/problems.ts';
-import { readHash } from '../../keys/hmac-hash.ts';
-import { labelHex, labelText } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
+import { hexDigits } from '../../primitives/encoding/hex.ts';
+import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Problems, summarise } from '../../primitives/errors/problems.ts';
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { suggestion } from '../../primitives/schema/nearest.ts';
+import { GUESS_NOTE, hasGuessedLetter, SAVE_AS_UTF8 } from '../../primitives/storage/guessed-letters.ts';
+import { readNamedFile } from '../../primitives/storage/read-file.ts';
+import {
+  cellAddress,
+  columnOf,
+  csvTable,
+  isWorkbook,
+  resembledTitle,
+  spacedTitle,
+  type Table,
+  type TableCell,
+  type TableRow,
+} from '../../primitives/storage/table.ts';
+import { decodeList } from '../../primitives/storage/text.ts';
 import {
   areNumbered,
   isHashColumn,
@@ -25,22 +40,7 @@ import {
   resemblesUsageColumn,
   USAGE_COLUMN,
   usageMistake,
-} from '../../plan-model/key-list.ts';
-import { suggestion } from '../../schema/nearest.ts';
-import { GUESS_NOTE, hasGuessedLetter, SAVE_AS_UTF8 } from '../../storage/guessed-letters.ts';
-import { readNamedFile } from '../../storage/read-file.ts';
-import {
-  cellAddress,
-  columnOf,
-  csvTable,
-  isWorkbook,
-  resembledTitle,
-  spacedTitle,
-  type Table,
-  type TableCell,
-  type TableRow,
-} from '../../storage/table.ts';
-import { decodeList } from '../../storage/text.ts';
+} from '../../records/plans/key-list.ts';
 import { plainTitle, readClass } from './vendor-spellings.ts';
 
 /** Enough for 100,000 keys with many columns. */
@@ -166,7 +166,7 @@ async function tableOf(
         `the workbook is larger than the limit of ${MAX_BYTES / 2 ** 20} MiB`,
         'copy only the list into a new one',
       );
-    const found = await (await import('../../storage/workbook/workbook-table.ts')).workbookTable(
+    const found = await (await import('../../primitives/storage/workbook/workbook-table.ts')).workbookTable(
       bytes,
       sheet,
       columnsIn,

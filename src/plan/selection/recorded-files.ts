@@ -14,11 +14,11 @@ import {
   type ReencryptionRecord,
 } from '../../device/built-in/file-record.ts';
 import type { FileHistory, FileStates } from '../../device/built-in/file-states.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Locator } from '../../keys/key-record.ts';
-import { skipFor } from '../../plan-model/causes.ts';
-import { migrationOf } from '../../plan-model/model.ts';
-import { refOn } from '../../proof/material.ts';
+import { refOn } from '../../device/proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Locator } from '../../primitives/keys/key-record.ts';
+import { skipFor } from '../../records/plans/causes.ts';
+import { migrationOf } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import { templateReferences } from '../steps/preview-arguments.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';

@@ -8,8 +8,12 @@ import type { BoundDevice, InventoryQuery, Outputs } from '../../device/adapter.
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { whileReadingAhead } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { compactRecord } from '../../keys/compact-record.ts';
+import type { PlannedKey } from '../../playbook/key-scope.ts';
+import { keyScope as fieldScope } from '../../playbook/key-scope.ts';
+import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../../playbook/model.ts';
+import { expandPath } from '../../playbook/source-tree.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { compactRecord } from '../../primitives/keys/compact-record.ts';
 import {
   isKeyRef,
   isObjectClass,
@@ -17,12 +21,8 @@ import {
   type KeyRef,
   type Locator,
   locatorName,
-} from '../../keys/key-record.ts';
-import { type Listing, listedHashIn, preparedNameIn } from '../../plan-model/key-list.ts';
-import type { PlannedKey } from '../../playbook/key-scope.ts';
-import { keyScope as fieldScope } from '../../playbook/key-scope.ts';
-import type { ItemScope, KeyScope, Over, Playbook, Scope } from '../../playbook/model.ts';
-import { expandPath } from '../../playbook/source-tree.ts';
+} from '../../primitives/keys/key-record.ts';
+import { type Listing, listedHashIn, preparedNameIn } from '../../records/plans/key-list.ts';
 import type { Pin } from '../saved/pin.ts';
 import { templateValue } from '../steps/preview-arguments.ts';
 import { arrivalDevices, commonFingerprints } from '../steps/routes.ts';

@@ -1,12 +1,12 @@
 /** Says which of the files in a manifest or a folder a stage of a migration leaves alone. */
 
 import type { SourceFile } from '../../device/built-in/described-files.ts';
-import { formsOfName } from '../../keys/key-name.ts';
-import { locatorIn } from '../../keys/key-record.ts';
-import { formsOfAllNames } from '../../keys/renames.ts';
-import { skipFor } from '../../plan-model/causes.ts';
-import type { KeyList } from '../../plan-model/key-list.ts';
-import { pemFrom, readRegularFile } from '../../storage/read-file.ts';
+import { formsOfName } from '../../primitives/keys/key-name.ts';
+import { locatorIn } from '../../primitives/keys/key-record.ts';
+import { formsOfAllNames } from '../../primitives/keys/renames.ts';
+import { pemFrom, readRegularFile } from '../../primitives/storage/read-file.ts';
+import { skipFor } from '../../records/plans/causes.ts';
+import type { KeyList } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 

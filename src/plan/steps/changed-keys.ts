@@ -4,6 +4,8 @@
  */
 import { setsAttribute } from '../../device/action-spec.ts';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { readIfThere } from '../../device/proof/material.ts';
+import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
 import {
   type AttributeChange,
   type AttributeValue,
@@ -15,10 +17,8 @@ import {
   valueIn,
   whyOneWay,
   withChange,
-} from '../../keys/attribute-change.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../keys/key-record.ts';
-import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
-import { readIfThere } from '../../proof/material.ts';
+} from '../../primitives/keys/attribute-change.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
 import type { PlannedChange, PreviewedCall } from '../forecast/predict-call.ts';
 import { producerIn } from './own-keys.ts';
 import type { SideLoss } from './side-losses.ts';

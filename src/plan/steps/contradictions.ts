@@ -3,8 +3,8 @@
  * these contradictions, and a plan blocks the items that would meet them.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { whyLeftOut } from './left-out-steps.ts';
 import { createsTransportKey, isKeyOfItem, keyRemovals, type Origin, producerIn } from './own-keys.ts';
 import { isExpressionKnown, isTemplateKnown, templateValue } from './preview-arguments.ts';

@@ -5,9 +5,9 @@
  */
 import { arrivalOf } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { isKeyRef, labelHex, locatorName, renamed } from '../../keys/key-record.ts';
-import { type DeviceUse, itemName, type PlanItem, type UsedObject } from '../../plan-model/model.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { isKeyRef, labelHex, locatorName, renamed } from '../../primitives/keys/key-record.ts';
+import { type DeviceUse, itemName, type PlanItem, type UsedObject } from '../../records/plans/model.ts';
 import { itemScope, keyScope } from '../selection/sources.ts';
 import { isKnown, isTemplateKnown, mayRun, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesSource, isDeletedAgain, isKept } from './routes.ts';

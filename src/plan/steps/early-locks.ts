@@ -4,9 +4,14 @@
  */
 import type { Fact } from '../../device/action-spec.ts';
 import type { BoundDevice, Device } from '../../device/adapter.ts';
-import { type AttributeChange, changeInWords, restrictsExport, withChange } from '../../keys/attribute-change.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import {
+  type AttributeChange,
+  changeInWords,
+  restrictsExport,
+  withChange,
+} from '../../primitives/keys/attribute-change.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import { isSourceKey, provesCopy } from './comparisons.ts';
 import { factOf } from './gated-steps.ts';
 import { previewArguments } from './preview-arguments.ts';

@@ -7,10 +7,10 @@ import type { Fact } from '../../device/action-spec.ts';
 import { FILES } from '../../device/built-in/built-ins.ts';
 import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { KeyQuestion } from '../../gate/questions.ts';
-import { lossesIn } from '../../keys/allowed-losses.ts';
-import { RESTRICTION_NAMES } from '../../keys/restrictions.ts';
-import { consentIn } from '../../ledger/run-facts.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
+import { consentIn } from '../../records/ledger/run-facts.ts';
 import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, isKept } from './routes.ts';
 

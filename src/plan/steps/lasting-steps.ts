@@ -3,8 +3,8 @@
  * test/playbooks/every-action.long.test.ts holds this forecast against real rollbacks.
  */
 import { isUndoable, setsAttribute } from '../../device/action-spec.ts';
-import { restrictsExport } from '../../keys/attribute-change.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { restrictsExport } from '../../primitives/keys/attribute-change.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { isSourceKey } from './comparisons.ts';
 import { deletesSource } from './routes.ts';

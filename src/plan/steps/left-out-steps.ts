@@ -2,9 +2,10 @@
  * Says why a step is left out, and when that leaves an item without its work. Plans and runs both ask this file. A plan
  * knows fewer values, so it leaves out only what the run will certainly leave out.
  */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { leftOutReason } from '../../plan-model/causes.ts';
+
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { leftOutReason } from '../../records/plans/causes.ts';
 import { mayRun, namedSteps } from './preview-arguments.ts';
 
 type Steps = Pick<Playbook, 'prepare' | 'each' | 'afterEach' | 'finally' | 'optionalSteps'>;

@@ -5,7 +5,7 @@
  */
 import { notYet } from '../../device/adapter.ts';
 import type { Expression, Reference, Scope, Step, Template } from '../../playbook/model.ts';
-import type { ValueType } from '../../schema/shape.ts';
+import type { ValueType } from '../../primitives/schema/shape.ts';
 
 export function isKnown(reference: Reference, scope: Scope): boolean {
   switch (reference.kind) {

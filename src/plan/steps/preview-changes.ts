@@ -1,10 +1,10 @@
 /** Previews the steps that change attributes: those that run once, and those for an item. */
 import { setsAttribute } from '../../device/action-spec.ts';
 import type { Finding } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { AttributeChange } from '../../keys/attribute-change.ts';
-import { isKeyRef, locatorName } from '../../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { AttributeChange } from '../../primitives/keys/attribute-change.ts';
+import { isKeyRef, locatorName } from '../../primitives/keys/key-record.ts';
 import type { Draft } from '../draft.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
 import { ChangedKeys, changedKeyOf, type PreparedChanges } from './changed-keys.ts';

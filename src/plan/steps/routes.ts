@@ -10,10 +10,10 @@ import {
   type Finding,
   fingerprintsFor,
 } from '../../device/adapter.ts';
-import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../keys/fingerprint.ts';
-import type { KeyType } from '../../keys/key-record.ts';
 import { isAuto } from '../../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
+import type { KeyType } from '../../primitives/keys/key-record.ts';
 import {
   isExpressionKnown,
   isTemplateKnown,

@@ -3,10 +3,15 @@
  * a *side loss*: the order of the steps for one item does not show whether the key has its copy by then.
  */
 import { setsAttribute } from '../../device/action-spec.ts';
-import { type AttributeChange, changeIn, changeInWords, restrictsExport } from '../../keys/attribute-change.ts';
-import { isKeyRef, type KeyRecord, locatorName } from '../../keys/key-record.ts';
-import { itemName, type PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import {
+  type AttributeChange,
+  changeIn,
+  changeInWords,
+  restrictsExport,
+} from '../../primitives/keys/attribute-change.ts';
+import { isKeyRef, type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
+import { itemName, type PlanItem } from '../../records/plans/model.ts';
 import { isSourceKey } from './comparisons.ts';
 import { transfersIn, whyTooEarly } from './early-locks.ts';
 import { lossOf } from './gated-steps.ts';

@@ -2,9 +2,9 @@
 
 import { setsAttribute } from '../../device/action-spec.ts';
 import { BUILT_IN_ROLES, COMPARISON } from '../../device/built-in/built-ins.ts';
-import type { Problems } from '../../errors/problems.ts';
-import { changeIn, restrictsExport } from '../../keys/attribute-change.ts';
 import type { Expression, Playbook, Step } from '../../playbook/model.ts';
+import type { Problems } from '../../primitives/errors/problems.ts';
+import { changeIn, restrictsExport } from '../../primitives/keys/attribute-change.ts';
 import { confirmationAdvice, isSourceKey, uncomparedArrival } from './comparisons.ts';
 import { contradictionsIn, problemOf } from './contradictions.ts';
 import { whyTooEarly } from './early-locks.ts';

@@ -3,9 +3,9 @@
  * successor on a PKCS#11 device gets that name. For every other new key, the plan says that the name stays behind.
  */
 import { isKind } from '../../device/adapter.ts';
-import { applicationName } from '../../keys/application-name.ts';
-import { type KeyRecord, labelText, locatorName, renamed } from '../../keys/key-record.ts';
-import { isEscrow } from '../../plan-model/model.ts';
+import { applicationName } from '../../primitives/keys/application-name.ts';
+import { type KeyRecord, labelText, locatorName, renamed } from '../../primitives/keys/key-record.ts';
+import { isEscrow } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { Pin } from '../saved/pin.ts';
 import { keepsNames } from '../selection/listed-keys.ts';

@@ -4,12 +4,12 @@
  * new name of the source key, and for the copy that a run has recorded.
  */
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
+import { hasCode, needsChallenge, refOn } from '../../device/proof/material.ts';
+import { prove } from '../../device/proof/prove.ts';
 import { DeviceIndex } from '../../gate/device-index.ts';
-import { isKeyRef, type KeyRef, type Locator, labelText, renamed } from '../../keys/key-record.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
 import type { Step } from '../../playbook/model.ts';
-import { hasCode, needsChallenge, refOn } from '../../proof/material.ts';
-import { prove } from '../../proof/prove.ts';
+import { isKeyRef, type KeyRef, type Locator, labelText, renamed } from '../../primitives/keys/key-record.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 
 type Devices = ReadonlyMap<string, BoundDevice>;
 

@@ -2,8 +2,8 @@
  * A migration moves keys before it replaces others, and plans both at once. So the device does not show yet that a copy
  * will take the id which a successor needs for itself.
  */
-import { type KeyRecord, shownName } from '../../keys/key-record.ts';
-import { namedKey, namedSuccessorIn } from '../../plan-model/key-list.ts';
+import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { namedKey, namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { placeOfSuccessor } from './target-room.ts';

@@ -4,11 +4,11 @@
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { hasName } from '../../keys/key-name.ts';
-import { inWords, type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { namedSuccessorIn } from '../../plan-model/key-list.ts';
+import { hasName } from '../../primitives/keys/key-name.ts';
+import { inWords, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
 import { generatingDevices, type PreviewContext } from '../steps/step-preview.ts';
 import { recordedSuccessor } from './namesakes.ts';

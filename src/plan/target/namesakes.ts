@@ -4,14 +4,21 @@
  * runs all ask here.
  */
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
-import { quoted } from '../../encoding/shell-word.ts';
+import { oldKeyHas, refOn } from '../../device/proof/material.ts';
 import { whyLost } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { hasName } from '../../keys/key-name.ts';
-import { inWords, isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
-import { oldKeyHas, refOn } from '../../proof/material.ts';
+import { quoted } from '../../primitives/encoding/shell-word.ts';
+import { hasName } from '../../primitives/keys/key-name.ts';
+import {
+  inWords,
+  isKeyRef,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  locatorName,
+} from '../../primitives/keys/key-record.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 
 /** Returns the successor that a run has recorded for the key, if this device still has it. */
 export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: BoundDevice): Promise<KeyRef | null> {

@@ -6,10 +6,11 @@
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { conventionsOf } from '../../device/conventions.ts';
+import { readIfThere, refOn } from '../../device/proof/material.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitute.ts';
-import { lossesIn, NAME_LOSS } from '../../keys/allowed-losses.ts';
-import { formsOfKey, formsOfName, labelWithoutVersion } from '../../keys/key-name.ts';
+import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
+import { formsOfKey, formsOfName, labelWithoutVersion } from '../../primitives/keys/key-name.ts';
 import {
   type KeyRecord,
   type KeyRef,
@@ -18,11 +19,10 @@ import {
   labelText,
   type NewName,
   renamed,
-} from '../../keys/key-record.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { addTo, groupBy } from '../../lists-by-key.ts';
-import { isEscrow } from '../../plan-model/model.ts';
-import { readIfThere, refOn } from '../../proof/material.ts';
+} from '../../primitives/keys/key-record.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { isEscrow } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { recordedSuccessor } from './namesakes.ts';

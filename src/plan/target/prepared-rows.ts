@@ -1,8 +1,9 @@
 /** Blocks the rows whose cell under `kms-key` no plan can follow, before any device previews their keys. */
-import { isKeyRef } from '../../keys/key-record.ts';
-import { groupBy } from '../../lists-by-key.ts';
-import { PREPARED_COLUMN, preparedNameIn } from '../../plan-model/key-list.ts';
+
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { PREPARED_COLUMN, preparedNameIn } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
 import { isKeyOfItem } from '../steps/own-keys.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';

@@ -2,12 +2,12 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
-import { orNull } from '../../errors/or-error.ts';
-import { formsOfKey, formsOfName, hasName } from '../../keys/key-name.ts';
-import { inWords, type Locator, labelText, locatorName } from '../../keys/key-record.ts';
-import type { Renames } from '../../keys/renames.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { addTo } from '../../lists-by-key.ts';
+import { orNull } from '../../primitives/errors/or-error.ts';
+import { formsOfKey, formsOfName, hasName } from '../../primitives/keys/key-name.ts';
+import { inWords, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
+import type { Renames } from '../../primitives/keys/renames.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 
 interface Context {
   readonly ledger: Ledger;

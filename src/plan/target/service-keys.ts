@@ -6,12 +6,18 @@ import { fixesUsage } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, locatorName, type RecordedKey } from '../../keys/key-record.ts';
-import { type Recognition, recogniseKey } from '../../keys/recognise-key.ts';
-import type { KeyEntry } from '../../ledger/entry.ts';
-import type { Arrival } from '../../ledger/facts.ts';
-import { isPreparedKey, keyIdInCell } from '../../ledger/prepared-keys.ts';
-import { KnownKey } from '../../proof/known-key.ts';
+import { KnownKey } from '../../device/proof/known-key.ts';
+import {
+  isKeyRef,
+  type KeyRecord,
+  type KeyRef,
+  locatorName,
+  type RecordedKey,
+} from '../../primitives/keys/key-record.ts';
+import { type Recognition, recogniseKey } from '../../primitives/keys/recognise-key.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
+import type { Arrival } from '../../records/ledger/facts.ts';
+import { isPreparedKey, keyIdInCell } from '../../records/ledger/prepared-keys.ts';
 import type { Draft } from '../draft.ts';
 import { isKeyOfItem } from '../steps/own-keys.ts';
 import { isComparable, type PreviewContext } from '../steps/step-preview.ts';

@@ -4,11 +4,11 @@
  */
 import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { idOfSuccessor, looksLikeHash, mayBeHash, standsForKey } from '../../keys/hashed-id.ts';
-import type { KeyRecord, NewName } from '../../keys/key-record.ts';
-import { namedSuccessorIn } from '../../plan-model/key-list.ts';
-import { onCode } from '../../proof/material.ts';
+import { onCode } from '../../device/proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { idOfSuccessor, looksLikeHash, mayBeHash, standsForKey } from '../../primitives/keys/hashed-id.ts';
+import type { KeyRecord, NewName } from '../../primitives/keys/key-record.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { Pin } from '../saved/pin.ts';
 import { keyRefOf } from '../selection/sources.ts';

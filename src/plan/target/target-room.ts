@@ -7,10 +7,10 @@
 import { arrivalOf } from '../../device/action-spec.ts';
 import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
 import { type CertificateRoom, certificateOverflow } from '../../device/certificate-room.ts';
-import { quantity } from '../../encoding/quantities.ts';
-import { isKeyRef, isObjectClass, type KeyRecord, renamed, shownName } from '../../keys/key-record.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
-import type { SamePaths } from '../../storage/same-path.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, renamed, shownName } from '../../primitives/keys/key-record.ts';
+import type { SamePaths } from '../../primitives/storage/same-path.ts';
 import { declaredEffects } from '../forecast/predict-call.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from '../steps/preview-arguments.ts';
 import { isKept } from '../steps/routes.ts';

@@ -4,10 +4,10 @@
  * it is packed too, because no comparison follows in that run.
  */
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
-import { type Material, materialOf, provesMaterial } from '../../proof/material.ts';
-import { FOREIGN_PUBLIC_KEY, ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
+import { type Material, materialOf, provesMaterial } from '../../device/proof/material.ts';
+import { FOREIGN_PUBLIC_KEY, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
 import type { Draft } from '../draft.ts';
 import { factOf, isArrivalFact } from '../steps/gated-steps.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';

@@ -1,17 +1,17 @@
 /**
  * Resolves `mechanism: auto`: each key gets the first rung of a ladder that no preview and no trial blocks. That is not
  * always the strongest one, because services refuse some mechanisms for some keys, and devices pad secrets under AES.
- * Between two PKCS#11 devices, the ladder ends with the fallbacks of src/keys/wrap-mechanism.ts.
+ * Between two PKCS#11 devices, the ladder ends with the fallbacks of src/primitives/keys/wrap-mechanism.ts.
  */
 
 import { type BoundDevice, blockMechanism, type Finding, fingerprintsFor } from '../../device/adapter.ts';
-import { KEY_TYPES, type KeyRecord } from '../../keys/key-record.ts';
-import type { Trial } from '../../keys/trial.ts';
-import { carries, FALLBACKS, WEAK_PARTS, weakPartsOf } from '../../keys/wrap-mechanism.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import { choosesMechanisms, isAuto } from '../../playbook/auto-mechanism.ts';
 import { type CanaryKind, canaryKindOf, canaryName, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Scope } from '../../playbook/model.ts';
+import { KEY_TYPES, type KeyRecord } from '../../primitives/keys/key-record.ts';
+import type { Trial } from '../../primitives/keys/trial.ts';
+import { carries, FALLBACKS, WEAK_PARTS, weakPartsOf } from '../../primitives/keys/wrap-mechanism.ts';
+import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 import { comparedCopy } from '../steps/comparisons.ts';
 import { namedSteps } from '../steps/preview-arguments.ts';
 import { isDeletedAgain, type WrappingSteps } from '../steps/routes.ts';

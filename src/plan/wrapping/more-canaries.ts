@@ -1,7 +1,7 @@
 /** Chooses the canaries that a run sends after the one of its playbook: one for each other kind of key that moves. */
 
-import type { PlanItem } from '../../plan-model/model.ts';
 import { type CanaryKind, canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { previewArguments } from '../steps/preview-arguments.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 

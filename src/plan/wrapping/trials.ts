@@ -5,12 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import { type TriesRoutes, triesRoutes } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { losesHmacType } from '../../keys/allowed-losses.ts';
-import { type KeyRecord, keyAttributes, usageOf } from '../../keys/key-record.ts';
-import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../../keys/trial.ts';
-import { mechanismNamed } from '../../keys/wrap-mechanism.ts';
+import { prove } from '../../device/proof/prove.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
-import { prove } from '../../proof/prove.ts';
+import { losesHmacType } from '../../primitives/keys/allowed-losses.ts';
+import { type KeyRecord, keyAttributes, usageOf } from '../../primitives/keys/key-record.ts';
+import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../../primitives/keys/trial.ts';
+import { mechanismNamed } from '../../primitives/keys/wrap-mechanism.ts';
 import { isTemplateKnown, mayRun, previewArguments, templateValue } from '../steps/preview-arguments.ts';
 import { commonFingerprints, type WrappingSteps, wrapsItem } from '../steps/routes.ts';
 import { wrappingPair } from './wrapping-length.ts';

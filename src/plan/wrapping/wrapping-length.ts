@@ -4,10 +4,10 @@
  * exist.
  */
 import { blockMechanism, type Finding } from '../../device/adapter.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
-import { payloadSize, sizeInWords } from '../../keys/payload-size.ts';
-import { mechanismNamed, oaepCapacity } from '../../keys/wrap-mechanism.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { payloadSize, sizeInWords } from '../../primitives/keys/payload-size.ts';
+import { mechanismNamed, oaepCapacity } from '../../primitives/keys/wrap-mechanism.ts';
 import { isTemplateKnown, mayRun, stepsIn, templateReferences, templateValue } from '../steps/preview-arguments.ts';
 import { type WrappingSteps, wrapsItem } from '../steps/routes.ts';
 

@@ -5,7 +5,7 @@
  */
 import { createHash, verify, X509Certificate } from 'node:crypto';
 import type { AttestationStatement, CheckedAttestation } from '../../adapters/cloudhsm/admin/admin-tool.ts';
-import { isSignedBy } from '../../formats/certificates/chain.ts';
+import { isSignedBy } from '../../primitives/formats/certificates/chain.ts';
 import { decodeStatement } from './attestation.ts';
 import type { Attestation } from './cluster.ts';
 import { hsmName } from './hsm-certificates.ts';

@@ -1,6 +1,6 @@
 /** One HSM of a simulated cluster, as its management tools see it. */
 import { randomBytes } from 'node:crypto';
-import { isAlive, processIdentityOf } from '../../storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../primitives/storage/process-mark.ts';
 import type {
   ClientKind,
   HsmCertificates,

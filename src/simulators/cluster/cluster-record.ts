@@ -1,6 +1,6 @@
 /** The state of a simulated cluster as it is stored: its HSMs with their users, logins and quorum tokens. */
 import { randomBytes } from 'node:crypto';
-import type { ProcessMark } from '../../storage/process-mark.ts';
+import type { ProcessMark } from '../../primitives/storage/process-mark.ts';
 import type { HsmType } from './cloudhsm-personality.ts';
 import type { ClientKind, ClusterOptions, KeyService, QuorumService, UserType } from './cluster.ts';
 import { HsmRefusal } from './hsm-refusal.ts';

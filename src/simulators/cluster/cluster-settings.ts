@@ -1,6 +1,6 @@
 /** The settings of a simulated cluster in the devices file, and the users and PINs that follow from them. */
-import { Secret } from '../../keys/secret.ts';
-import { type Field, optional, withDefault } from '../../schema/shape.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
+import { type Field, optional, withDefault } from '../../primitives/schema/shape.ts';
 import { CLOUDHSM_PIN, type HsmType } from './cloudhsm-personality.ts';
 import type { ClusterOptions } from './cluster.ts';
 import { holdsCluster } from './cluster-store.ts';

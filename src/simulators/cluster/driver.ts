@@ -17,8 +17,8 @@ import {
 } from '../../adapters/cloudhsm/admin/settings.ts';
 import { CLOUDHSM_PROFILE } from '../../adapters/cloudhsm/profile.ts';
 import type { Driver, KeyDevice } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { optional, path, withDefault } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { optional, path, withDefault } from '../../primitives/schema/shape.ts';
 import { type ModuleRequest, openSimulated, SIMULATED_SETTINGS, type SourcedModule } from '../pkcs11/driver.ts';
 import { cloudhsmPersonality, HSM_TYPES, type HsmType, KEY_LIMITS } from './cloudhsm-personality.ts';
 import type { Divergence, SimulatedCluster } from './cluster.ts';

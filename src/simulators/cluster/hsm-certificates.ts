@@ -1,8 +1,8 @@
 /** Creates the keys and certificates with which the HSMs of a simulated cluster attest keys. */
 import { generateKeyPair, type KeyObject } from 'node:crypto';
 import { promisify } from 'node:util';
-import { derElement, TAG } from '../../encoding/der.ts';
-import { pemBlock } from '../../encoding/pem.ts';
+import { derElement, TAG } from '../../primitives/encoding/der.ts';
+import { pemBlock } from '../../primitives/encoding/pem.ts';
 import { issueCertificate, nameOf, validityOf } from '../issue-certificate.ts';
 
 /** The common name in an HSM's certificate. */

@@ -3,7 +3,7 @@
  * others, and Client SDK 5 uses a key only when it is on two HSMs
  * (https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html). The service replaces an HSM that fails.
  */
-import { required } from '../../schema/shape.ts';
+import { required } from '../../primitives/schema/shape.ts';
 import type { SimulatedObject } from '../pkcs11/simulated-object.ts';
 import { FaultChooser, faultsSetting } from '../planned-faults.ts';
 import { handleOf } from './cluster-keys.ts';

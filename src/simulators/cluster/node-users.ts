@@ -1,7 +1,7 @@
 /** The users of one node: login, limits, creation and deletion, and the second factors of officers. */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { isAlive } from '../../storage/process-mark.ts';
+import { isAlive } from '../../primitives/storage/process-mark.ts';
 import type { HsmUser, SecondFactor, UserType } from './cluster.ts';
 import { type ClusterRecord, type NodeRecord, newUserRecord, type UserRecord } from './cluster-record.ts';
 import type { ClusterCore } from './cluster-store.ts';

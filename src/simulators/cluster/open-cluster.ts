@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKR } from '../../adapters/pkcs11/module/constants.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { FLAG } from '../pkcs11/attributes.ts';
 import { Refusal } from '../pkcs11/direct-cryptoki.ts';
 import { HandleSpace, Partition } from '../pkcs11/partition.ts';

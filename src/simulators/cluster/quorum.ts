@@ -5,7 +5,7 @@
  * its place.
  */
 import { createPublicKey, type KeyObject, randomBytes, verify } from 'node:crypto';
-import { isAlive } from '../../storage/process-mark.ts';
+import { isAlive } from '../../primitives/storage/process-mark.ts';
 import type { ClientKind, KeyService, QuorumService, QuorumTokenView, TokenApproval } from './cluster.ts';
 import type { NodeRecord, TokenRecord, UserRecord } from './cluster-record.ts';
 import { HsmRefusal } from './hsm-refusal.ts';

@@ -12,7 +12,7 @@ import type {
   TwinKey,
   TwinOriginal,
 } from '../../device/twin.ts';
-import { newKeyPair } from '../../keys/new-key-pair.ts';
+import { newKeyPair } from '../../primitives/keys/new-key-pair.ts';
 import { objectLike, PKCS11_TWIN, storeObjects } from '../pkcs11/twin.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { handleOf, stampKey, stampQuorum } from './cluster-keys.ts';

@@ -4,7 +4,7 @@
  */
 import { CKA } from '../../adapters/pkcs11/module/constants.ts';
 import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { HSM_TYPES } from '../cluster/cloudhsm-personality.ts';
 import type { HsmCertificates, HsmUser, SimulatedCluster } from '../cluster/cluster.ts';
 import { clusterOptions, isCluster } from '../cluster/cluster-settings.ts';

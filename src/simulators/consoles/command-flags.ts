@@ -1,7 +1,7 @@
 /**
  * Parses the flags of a command as its flag table defines them. Flags may be in any order, and `-h` asks for help.
  */
-import { suggestion } from '../../schema/nearest.ts';
+import { suggestion } from '../../primitives/schema/nearest.ts';
 import { Misuse, numberOf } from './command-line.ts';
 
 interface ValueOf {

@@ -1,5 +1,5 @@
 /** Finds the command of a line and splits the line into words, as all simulated tools do it. */
-import { nearest } from '../../schema/nearest.ts';
+import { nearest } from '../../primitives/schema/nearest.ts';
 
 /** The line is not a valid command: an unknown name, a wrong number of words, or an invalid value. Nothing was done. */
 export class Misuse extends Error {

@@ -3,8 +3,8 @@
  * are marked as keyferry's own, so that nobody takes them for the vendor's.
  */
 import type { DeviceSettings } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Secret } from '../../keys/secret.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../primitives/keys/secret.ts';
 import type { SimulatedCluster } from '../cluster/cluster.ts';
 import type { Edition } from './editions.ts';
 

@@ -1,7 +1,7 @@
 /** Runs a console with lines from a person at a terminal or from a script. */
 
 import { createInterface, type Interface } from 'node:readline';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Console, Terminal } from './console.ts';
 
 /** Supplies the lines of a console. `read` resolves with null when there are no more. */

@@ -1,5 +1,5 @@
 /** The account and Region of a simulated service, and the ARNs of what is in them. */
-import { partitionOf } from '../../encoding/aws-partitions.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
 
 export interface AccountRegion {
   readonly account: string;

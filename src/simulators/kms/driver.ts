@@ -8,8 +8,8 @@ import { ACCOUNT, REGION, readQuotas, readRegion, SHARED_SETTINGS } from '../../
 import type { ClientOptions } from '../../adapters/kms/transport.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { readNumber, readText } from '../../device/kit/setting-values.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { ANYTHING, type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { ANYTHING, type ObjectShape, optional, withDefault } from '../../primitives/schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';
 import { KMS_FAULTS_SHAPE, type KmsFault, readKmsFaults } from './faults.ts';

@@ -1,5 +1,5 @@
 /** The planned faults of the simulated service. eventual-consistency.ts carries out the fault `stale`. */
-import { optional, required } from '../../schema/shape.ts';
+import { optional, required } from '../../primitives/schema/shape.ts';
 import { type FaultPlan, faultsSetting, type PlannedFault } from '../planned-faults.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Finds the KMS key that a request names by id, ARN or alias. */
-import { partitionOf } from '../../encoding/aws-partitions.ts';
+import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
 import { type AccountRegion, aliasArn, keyArn } from './arn.ts';
 import type { KeyRecord } from './key-record.ts';
 import type { StateView } from './key-store.ts';

@@ -12,7 +12,7 @@ import {
   randomBytes,
 } from 'node:crypto';
 import { promisify } from 'node:util';
-import { unwrapKwp } from '../../keys/aes-key-wrap.ts';
+import { unwrapKwp } from '../../primitives/keys/aes-key-wrap.ts';
 import { refuse } from './service-error.ts';
 
 /**

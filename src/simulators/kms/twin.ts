@@ -8,7 +8,7 @@ import { KEY_SPECS, type KeyUsage, SPEC_BY_CURVE, specModel } from '../../adapte
 import { ATTEMPT_TAG, SOURCE_TAG, sourceDigest, type Tags } from '../../adapters/kms/key-tags.ts';
 import { DEFAULT_QUOTAS } from '../../adapters/kms/settings.ts';
 import type { KmsKeySurroundings, TwinBuilder, TwinCopy, TwinKey, TwinOriginal } from '../../device/twin.ts';
-import { type KeyRecord as DeviceKey, labelText } from '../../keys/key-record.ts';
+import { type KeyRecord as DeviceKey, labelText } from '../../primitives/keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
 import type { AccountRegion } from './arn.ts';
 import type { KmsFault } from './faults.ts';

@@ -6,7 +6,7 @@
 import { LUNA_CLASSIC_PROFILE } from '../../adapters/luna-classic/profile.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO, CKR, LUNA_CKM } from '../../adapters/pkcs11/module/constants.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
-import { optional } from '../../schema/shape.ts';
+import { optional } from '../../primitives/schema/shape.ts';
 import { USES } from '../pkcs11/attributes.ts';
 import { openSimulated, type PersonalityOptions, SIMULATED_SETTINGS, type SimulatedDevice } from '../pkcs11/driver.ts';
 import {

@@ -6,9 +6,9 @@ import { generateKeyPair, type KeyObject, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
-import { curveOfParameters } from '../../keys/curve.ts';
-import { CURVES, type NamedCurve } from '../../keys/key-record.ts';
-import { CURVE_PARAMETERS } from '../../keys/key-types.ts';
+import { curveOfParameters } from '../../primitives/keys/curve.ts';
+import { CURVES, type NamedCurve } from '../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../primitives/keys/key-types.ts';
 import { readUlong } from './attributes.ts';
 import { refuse } from './direct-cryptoki.ts';
 import {

@@ -19,10 +19,10 @@ import {
 import { openPkcs11Device } from '../../adapters/pkcs11/open-device.ts';
 import type { CapabilityOverrides, Pkcs11Profile } from '../../adapters/pkcs11/profile.ts';
 import type { DeviceSettings, Driver, KeyDevice, OpenContext } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { Secret } from '../../keys/secret.ts';
-import { type ObjectShape, optional } from '../../schema/shape.ts';
-import { writeWholeFile } from '../../storage/write-file.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Secret } from '../../primitives/keys/secret.ts';
+import { type ObjectShape, optional } from '../../primitives/schema/shape.ts';
+import { writeWholeFile } from '../../primitives/storage/write-file.ts';
 
 import { FAULT_SEED } from '../planned-faults.ts';
 import { prepareStateDir, STATE_SETTING, withStateErrors } from '../state-file.ts';

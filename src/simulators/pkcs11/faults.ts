@@ -4,7 +4,7 @@
  */
 import { CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
-import { required } from '../../schema/shape.ts';
+import { required } from '../../primitives/schema/shape.ts';
 import { type FaultPlan as AnyFaultPlan, FaultChooser, faultsSetting, type PlannedFault } from '../planned-faults.ts';
 import { refuse } from './direct-cryptoki.ts';
 

@@ -7,7 +7,7 @@
 import { READ_ACTIONS } from '../../adapters/pkcs11/actions/actions.ts';
 import type { KeyDevice } from '../../device/adapter.ts';
 import { deviceOver, methodsOf } from '../../device/kit/device-methods.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 /** `hang` resolves when the hang ends. It is null while the module answers. */
 export interface HangingModule {

@@ -6,9 +6,9 @@ import { createPrivateKey, createPublicKey, type JsonWebKey, type KeyObject, sig
 import { CKA, CKK, CKO } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute, Handle } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { numbersOfCurve } from '../../adapters/pkcs11/objects/key-algorithms.ts';
-import { curveOfParameters, ecFromSpki, isDerPoint, parametersOf, spkiFromPoint } from '../../keys/curve.ts';
-import { CURVES } from '../../keys/key-record.ts';
-import { spkiFromPem } from '../../keys/public-key.ts';
+import { curveOfParameters, ecFromSpki, isDerPoint, parametersOf, spkiFromPoint } from '../../primitives/keys/curve.ts';
+import { CURVES } from '../../primitives/keys/key-record.ts';
+import { spkiFromPem } from '../../primitives/keys/public-key.ts';
 import type { ValueList } from './attributes.ts';
 import type { DirectCryptoki } from './direct-cryptoki.ts';
 

@@ -4,7 +4,7 @@
  * in the other files of this folder.
  */
 import { CKA, CKK, CKO, CKR, LUNA_CKA } from '../../adapters/pkcs11/module/constants.ts';
-import { NAMED_CURVES, type NamedCurve } from '../../keys/key-record.ts';
+import { NAMED_CURVES, type NamedCurve } from '../../primitives/keys/key-record.ts';
 import type { CertificateRates } from './certificate-throttle.ts';
 import {
   ECDSA_MECHANISMS,

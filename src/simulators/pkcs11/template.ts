@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { CKA, CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { decodeTemplate } from '../../adapters/pkcs11/module/nested-template.ts';
-import { modulusBits } from '../../keys/public-key.ts';
+import { modulusBits } from '../../primitives/keys/public-key.ts';
 import {
   type AttributeRow,
   attributeRow,

@@ -1,5 +1,5 @@
 /** Opens the partitions of a simulated device, and puts them into their slots. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { HandleSpace, Partition } from './partition.ts';
 import type { Personality } from './personality.ts';
 import { ObjectIndex, Slot } from './slot.ts';

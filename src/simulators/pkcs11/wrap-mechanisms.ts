@@ -2,7 +2,14 @@
 import { randomBytes } from 'node:crypto';
 import { CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
-import { unwrapKw, unwrapKwPkcs5, unwrapKwp, wrapKw, wrapKwPkcs5, wrapKwp } from '../../keys/aes-key-wrap.ts';
+import {
+  unwrapKw,
+  unwrapKwPkcs5,
+  unwrapKwp,
+  wrapKw,
+  wrapKwPkcs5,
+  wrapKwp,
+} from '../../primitives/keys/aes-key-wrap.ts';
 import { encryptGcm, gcmParameter, unwrapGcm } from './aes-gcm.ts';
 import { cbc, initialisationVector } from './block-cipher.ts';
 import type { CryptoPool } from './crypto-pool.ts';

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Reply, Request } from '../../adapters/vault/messages.ts';
 import type { TwinOriginal } from '../../device/twin.ts';
-import { required } from '../../schema/shape.ts';
+import { required } from '../../primitives/schema/shape.ts';
 import { FaultChooser, faultsSetting, type PlannedFault, seededRandom } from '../planned-faults.ts';
 
 /** lose-reply: does the work and never answers. drop-before: does nothing and never answers. delay: answers later. */

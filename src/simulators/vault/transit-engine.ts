@@ -6,8 +6,8 @@
 import * as crypto from 'node:crypto';
 import { parseChain, pemOf, roleOf } from '../../adapters/vault/chains.ts';
 import type { Reply, Request } from '../../adapters/vault/messages.ts';
-import { unwrapKwp, wrapKwp } from '../../keys/aes-key-wrap.ts';
-import { newKeyPair } from '../../keys/new-key-pair.ts';
+import { unwrapKwp, wrapKwp } from '../../primitives/keys/aes-key-wrap.ts';
+import { newKeyPair } from '../../primitives/keys/new-key-pair.ts';
 import { StateFile } from '../state-file.ts';
 import { decryptPkcs1 } from '../yubihsm/rsa-keys.ts';
 

@@ -6,8 +6,8 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { ByteWriter } from '../../adapters/yubihsm/wire/bytes.ts';
 import type { FirmwareVersion } from '../../adapters/yubihsm/wire/frame.ts';
-import { derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
-import { newKeyPair } from '../../keys/new-key-pair.ts';
+import { derElement, derInteger, elementsOf, TAG } from '../../primitives/encoding/der.ts';
+import { newKeyPair } from '../../primitives/keys/new-key-pair.ts';
 import { type Extension, issueCertificate, nameOf, validityOf } from '../issue-certificate.ts';
 import type { DeviceIdentity, StoredObject } from './device-state.ts';
 

@@ -15,7 +15,7 @@ import {
 } from '../../adapters/yubihsm/wire/frame.ts';
 import { ANY_ID, type ObjectHeader } from '../../adapters/yubihsm/wire/objects.ts';
 import type { Authority } from '../../adapters/yubihsm/yubihsm.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type Change, type DeviceState, objectKey, pagesOf, STORAGE, type StoredObject } from './device-state.ts';
 import { hasAlgorithm } from './firmware.ts';
 

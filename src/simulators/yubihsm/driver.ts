@@ -7,7 +7,7 @@ import type { Connector } from '../../adapters/yubihsm/connector/connector.ts';
 import { LOGIN_SETTINGS } from '../../adapters/yubihsm/settings.ts';
 import type { DeviceSettings, Driver } from '../../device/adapter.ts';
 import { readNumber, readText } from '../../device/kit/setting-values.ts';
-import { type ObjectShape, optional, withDefault } from '../../schema/shape.ts';
+import { type ObjectShape, optional, withDefault } from '../../primitives/schema/shape.ts';
 import { FAULT_SEED } from '../planned-faults.ts';
 import { STATE_SETTING } from '../state-file.ts';
 import { YUBIHSM_FAULTS_SHAPE, type YubiHsmFault } from './faults.ts';

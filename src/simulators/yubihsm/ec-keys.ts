@@ -2,8 +2,8 @@
 import { createECDH, createPrivateKey, ECDH, type KeyObject } from 'node:crypto';
 import { ALGORITHM, ecCoordinateBytes } from '../../adapters/yubihsm/wire/algorithms.ts';
 import { decodeEcBody, encodeEcBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
-import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
-import { bigintOf, bytesOf } from '../../keys/big-numbers.ts';
+import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../primitives/encoding/der.ts';
+import { bigintOf, bytesOf } from '../../primitives/keys/big-numbers.ts';
 import { type CurveName, signEcdsa } from '../ecdsa-signatures.ts';
 
 interface Curve {

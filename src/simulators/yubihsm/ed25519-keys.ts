@@ -1,7 +1,7 @@
 /** Ed25519 keys of the simulated device, with or without their seed. */
 import { createHash, createPrivateKey, type KeyObject, randomBytes, sign } from 'node:crypto';
 import { decodeEd25519Body, encodeEd25519Body } from '../../adapters/yubihsm/wire/wrapped-object.ts';
-import { inverse } from '../../keys/big-numbers.ts';
+import { inverse } from '../../primitives/keys/big-numbers.ts';
 
 /**
  * Ed25519 with the expanded private key (RFC 8032 §5.1). A key that was imported without its seed exists only in this

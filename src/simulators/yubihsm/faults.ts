@@ -1,7 +1,7 @@
 /** Carries out planned faults in the simulated YubiHSM and its connection. */
 
 import { COMMAND } from '../../adapters/yubihsm/wire/frame.ts';
-import { optional, required } from '../../schema/shape.ts';
+import { optional, required } from '../../primitives/schema/shape.ts';
 import { FaultChooser, type FaultPlan, faultsSetting, type PlannedFault } from '../planned-faults.ts';
 
 /**

@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 import { rsaModulusBytes } from '../../adapters/yubihsm/wire/algorithms.ts';
 import { modulusBytes } from '../../adapters/yubihsm/wire/rsa-wrap.ts';
 import { decodeRsaBody, encodeRsaBody, type RsaBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
-import { bigintOf, bytesOf, inverse } from '../../keys/big-numbers.ts';
+import { bigintOf, bytesOf, inverse } from '../../primitives/keys/big-numbers.ts';
 
 /** All RSA keys of the device have this public exponent and two primes of half the modulus length (RFC 8017 §3.2). */
 const EXPONENT = 65537n;

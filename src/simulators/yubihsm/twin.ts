@@ -13,7 +13,7 @@ import { objectIdOf } from '../../adapters/yubihsm/wire/object-names.ts';
 import { ALL_DOMAINS, isObjectTypeName, OBJECT_TYPE, ORIGIN } from '../../adapters/yubihsm/wire/objects.ts';
 import { encodeHmacBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
 import type { TwinBuilder, TwinKey, TwinOriginal } from '../../device/twin.ts';
-import type { KeyRecord } from '../../keys/key-record.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { DeviceState, hasDelegated, type StoredObject } from './device-state.ts';
 import type { YubiHsmFault } from './faults.ts';

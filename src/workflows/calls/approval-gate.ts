@@ -3,13 +3,13 @@
  * approval before the step begins, so after a crash nobody has to sign again.
  */
 
-import { approvalRefused } from '../../approvals/signature.ts';
-import { currentApprovals, readApprovals, recordApproval, requestApproval } from '../../approvals/state.ts';
-import { type ApprovalRecord, expiryText } from '../../approvals/statement.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { InboxMessage } from '../../journal/owned-run.ts';
-import { readApproverKey } from '../../keys/signing-key.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { readApproverKey } from '../../primitives/keys/signing-key.ts';
+import { approvalRefused } from '../../records/approvals/signature.ts';
+import { currentApprovals, readApprovals, recordApproval, requestApproval } from '../../records/approvals/state.ts';
+import { type ApprovalRecord, expiryText } from '../../records/approvals/statement.ts';
+import type { InboxMessage } from '../../records/journal/owned-run.ts';
 import type { RunBasis } from './run-basis.ts';
 import type { StopSwitch } from './stop-switch.ts';
 import { Suspension, suspensionOf } from './suspension.ts';

@@ -1,8 +1,9 @@
-/** Asks src/proof about the keys of a run, and puts its answer into the form that the journal stores. */
-import type { Verification } from '../../journal/entry.ts';
-import type { KeyRef } from '../../keys/key-record.ts';
-import type { Side } from '../../proof/material.ts';
-import { type FactsFor, prove } from '../../proof/prove.ts';
+/** Asks src/device/proof about the keys of a run, and puts its answer into the form that the journal stores. */
+
+import type { Side } from '../../device/proof/material.ts';
+import { type FactsFor, prove } from '../../device/proof/prove.ts';
+import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import type { Verification } from '../../records/journal/entry.ts';
 import type { RunBasis } from './run-basis.ts';
 import { boundDevice } from './run-devices.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { CreationRecord, Expectation, KeyDevice } from '../../device/adapter.ts';
-import type { Journal } from '../../journal/journal.ts';
+import type { Journal } from '../../records/journal/journal.ts';
 import type { RunBasis } from './run-basis.ts';
 
 export class CreatedKeys {

@@ -1,8 +1,8 @@
 /** Deletes an object outside the steps of a playbook, with the same care as any other change of a device. */
 
 import type { ActionCall, Reconciliation } from '../../device/adapter.ts';
-import { type CallOutcome, KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId } from '../../journal/entry.ts';
+import { type CallOutcome, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { CallId } from '../../records/journal/entry.ts';
 import type { LeftoverList } from './leftovers.ts';
 import { BACKOFF, backoffMs, TRANSIENT_ATTEMPTS, withRetry } from './retry.ts';
 import type { RunBasis } from './run-basis.ts';

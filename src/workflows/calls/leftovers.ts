@@ -1,12 +1,12 @@
 /** Lists the objects that a run could not delete. Each is listed once and stored in the journal. */
 
 import { type Outputs, remainsIn } from '../../device/adapter.ts';
-import type { LeftWrappingKey } from '../../journal/entry.ts';
-import type { Journal } from '../../journal/journal.ts';
-import { isKeyRef, isObjectClass, labelText } from '../../keys/key-record.ts';
-import { OBJECT_NOUNS } from '../../keys/other-object.ts';
-import { endingReason, isEnding, type LeftoverCause } from '../../plan-model/causes.ts';
 import type { Step } from '../../playbook/model.ts';
+import { isKeyRef, isObjectClass, labelText } from '../../primitives/keys/key-record.ts';
+import { OBJECT_NOUNS } from '../../primitives/keys/other-object.ts';
+import type { LeftWrappingKey } from '../../records/journal/entry.ts';
+import type { Journal } from '../../records/journal/journal.ts';
+import { endingReason, isEnding, type LeftoverCause } from '../../records/plans/causes.ts';
 
 export interface Leftover {
   readonly device: string;

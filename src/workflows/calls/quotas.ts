@@ -1,7 +1,7 @@
 /** Keeps a run within the quotas of its devices. */
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { DeviceDescription } from '../../device/adapter.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { CallClock } from '../clock.ts';
 
 /** A single refusal also happens within the quota, when one call is late or another program makes a call. */

@@ -1,6 +1,7 @@
 /** Says how often a call is repeated while its device is busy, and how long keyferry waits in between. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { CallClock } from '../clock.ts';
 
 /** Default number of attempts for a call that a busy device refuses. A step can set its own number with `retry`. */

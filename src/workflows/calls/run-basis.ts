@@ -5,9 +5,9 @@
 
 import type { BoundDevice, Device } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
-import type { Journal } from '../../journal/journal.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import type { Journal } from '../../records/journal/journal.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
 import type { CallClock } from '../clock.ts';
 
 export interface RunBasis {

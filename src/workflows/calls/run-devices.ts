@@ -1,7 +1,7 @@
 /** Finds the devices of a run, and checks whether they still answer. */
 import type { BoundDevice, Device } from '../../device/adapter.ts';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type CallClock, systemClock } from '../clock.ts';
 import { withRetry } from './retry.ts';
 

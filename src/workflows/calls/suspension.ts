@@ -1,5 +1,5 @@
 /** Stops the whole run from inside a step or a call. */
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 /** Thrown when the whole run has to stop, not only one item. The item stays pending and continues on resume. */
 export class Suspension extends Error {

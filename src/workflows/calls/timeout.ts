@@ -2,8 +2,8 @@
 
 import { DEFAULT_TIMEOUT_MS } from '../../device/adapter.ts';
 import { quotaWaitMs } from '../../device/quota-waits.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 /** After a timeout, keyferry waits this long for the call to return. Then the item needs attention. */
 export const QUARANTINE_MS = 600_000;

@@ -9,14 +9,14 @@
  */
 
 import type { Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { CANARY_ITEM } from '../../journal/entry.ts';
-import { isKeyRef, type KeyRecord, type KeyRef } from '../../keys/key-record.ts';
 import { keyScope } from '../../plan/selection/sources.ts';
 import { whyWorkIsLeftOut } from '../../plan/steps/left-out-steps.ts';
-import { workSteps } from '../../plan-model/work.ts';
 import { canaryKindOf, canaryName, canaryStep, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRecord, type KeyRef } from '../../primitives/keys/key-record.ts';
+import { CANARY_ITEM } from '../../records/journal/entry.ts';
+import { workSteps } from '../../records/plans/work.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { Suspension } from '../calls/suspension.ts';

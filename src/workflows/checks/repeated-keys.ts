@@ -4,12 +4,12 @@
  */
 
 import type { BoundDevice } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { type StoredItem, targetKeyOf } from '../../journal/journal.ts';
-import { isSameMaterial, type Locator, locatorName } from '../../keys/key-record.ts';
-import { addTo, groupBy } from '../../lists-by-key.ts';
 import { arrivalDevices } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isSameMaterial, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 

@@ -6,26 +6,7 @@ import { copiesVersions, type Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
-import type { Gate } from '../../gate/gate.ts';
-import { essentialUses, stateOf, weaknessOf } from '../../gate/weakness.ts';
-import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../journal/entry.ts';
-import { type Journal, type StoredItem, targetKeyOf } from '../../journal/journal.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, type Locator, shownName, type Usage, usesIn } from '../../keys/key-record.ts';
-import { isOff } from '../../ledger/entry.ts';
-import type { Mark, Witness } from '../../ledger/facts.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { witnessOf } from '../../ledger/run-facts.ts';
-import { workingAgainNote, worksAgain } from '../../ledger/working-again.ts';
-import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
-import { keyRefOf } from '../../plan/selection/sources.ts';
-import { readReason, storedReason } from '../../plan-model/causes.ts';
-import { factLines } from '../../plan-model/facts.ts';
-import { itemName, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
-import { materialIn } from '../../proof/known-key.ts';
+import { materialIn } from '../../device/proof/known-key.ts';
 import {
   hasOtherMaterial,
   type Material,
@@ -35,9 +16,35 @@ import {
   readIfThere,
   refOn,
   saltBytes,
-} from '../../proof/material.ts';
-import { needsPairProof, ownershipOf, whyUnproven } from '../../proof/own-public-key.ts';
-import { prove } from '../../proof/prove.ts';
+} from '../../device/proof/material.ts';
+import { needsPairProof, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
+import { prove } from '../../device/proof/prove.ts';
+import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
+import type { Gate } from '../../gate/gate.ts';
+import { essentialUses, stateOf, weaknessOf } from '../../gate/weakness.ts';
+import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
+import { keyRefOf } from '../../plan/selection/sources.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  shownName,
+  type Usage,
+  usesIn,
+} from '../../primitives/keys/key-record.ts';
+import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../records/journal/entry.ts';
+import { type Journal, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
+import { isOff } from '../../records/ledger/entry.ts';
+import type { Mark, Witness } from '../../records/ledger/facts.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { witnessOf } from '../../records/ledger/run-facts.ts';
+import { workingAgainNote, worksAgain } from '../../records/ledger/working-again.ts';
+import { readReason, storedReason } from '../../records/plans/causes.ts';
+import { factLines } from '../../records/plans/facts.ts';
+import { itemName, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';

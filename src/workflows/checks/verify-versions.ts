@@ -1,9 +1,10 @@
 /** Extends the comparison of a transit key from its oldest version to all versions that its source has now. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Verification } from '../../journal/entry.ts';
-import type { KeyRecord, KeyRef } from '../../keys/key-record.ts';
+
+import { onCode } from '../../device/proof/material.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
-import { onCode } from '../../proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import type { Verification } from '../../records/journal/entry.ts';
 import { verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';

@@ -7,11 +7,11 @@
 import { createHash } from 'node:crypto';
 import type { Outputs } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { stepsIn, templateValue } from '../../plan/steps/preview-arguments.ts';
 import { routesOf } from '../../plan/steps/routes.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
 import { compareKeys } from '../calls/comparison.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -3,10 +3,10 @@
  * other items that were begun, the objects that the run created are deleted.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { whyLeftOut } from '../../plan/steps/left-out-steps.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import type { ContestedKeys } from '../step/contested-keys.ts';

@@ -1,9 +1,9 @@
 /** Finds the keys among the results of calls, and refuses a rollback that could not delete all of them. */
 
 import type { Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';

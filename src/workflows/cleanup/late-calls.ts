@@ -8,12 +8,12 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { targetKeyOf } from '../../journal/journal.ts';
-import type { OwnedRun, RunStore } from '../../journal/owned-run.ts';
-import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
+import { targetKeyOf } from '../../records/journal/journal.ts';
+import type { OwnedRun, RunStore } from '../../records/journal/owned-run.ts';
 import type { CreatedKeys } from '../calls/created-keys.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';

@@ -1,9 +1,9 @@
 /** Lets the rollback of a retirement find a key that somebody has renamed since. It gives no right to delete a key. */
 import type { Outputs } from '../../device/adapter.ts';
-import type { StoredItem } from '../../journal/journal.ts';
-import { inWords, isKeyRef, type Locator, labelText, locatorName, usesIn } from '../../keys/key-record.ts';
-import { workOf } from '../../plan-model/work.ts';
-import { onCode, readIfThere, refOn } from '../../proof/material.ts';
+import { onCode, readIfThere, refOn } from '../../device/proof/material.ts';
+import { inWords, isKeyRef, type Locator, labelText, locatorName, usesIn } from '../../primitives/keys/key-record.ts';
+import type { StoredItem } from '../../records/journal/journal.ts';
+import { workOf } from '../../records/plans/work.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';

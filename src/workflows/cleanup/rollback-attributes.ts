@@ -3,11 +3,11 @@
  * steps that run once can change the same key. A key can get its attributes back although its copy stays.
  */
 import { inOrder } from '../../device/in-parallel.ts';
-import type { StoredItem } from '../../journal/journal.ts';
-import { changeInWords } from '../../keys/attribute-change.ts';
-import { labelText, locatorDigest, shownName } from '../../keys/key-record.ts';
-import { hasKeptItsCopy } from '../../ledger/run-facts.ts';
-import { addTo } from '../../lists-by-key.ts';
+import { changeInWords } from '../../primitives/keys/attribute-change.ts';
+import { labelText, locatorDigest, shownName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import type { StoredItem } from '../../records/journal/journal.ts';
+import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
 import type { ChangedKey } from '../step/attribute-history.ts';

@@ -7,14 +7,14 @@
 
 import type { Outputs } from '../../device/adapter.ts';
 import { inOrder } from '../../device/in-parallel.ts';
-import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../journal/entry.ts';
-import type { Journal, StoredItem } from '../../journal/journal.ts';
-import { locatorName } from '../../keys/key-record.ts';
 import { changesAttributes } from '../../plan/steps/preview-changes.ts';
 import { isDeletedAgain } from '../../plan/steps/routes.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
-import { SCHEDULED_WORDS, undoWords } from '../../plan-model/work.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import { type ItemState, ROLLBACK_CHECK, type RollbackScope } from '../../records/journal/entry.ts';
+import type { Journal, StoredItem } from '../../records/journal/journal.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
+import { SCHEDULED_WORDS, undoWords } from '../../records/plans/work.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { type ChangedKey, changedKeysOf } from '../step/attribute-history.ts';

@@ -2,10 +2,11 @@
  * Names the wrapping keys that a playbook has created and not deleted. Whoever has recorded a wrapped key can unwrap it
  * as long as they exist.
  */
-import { quoted } from '../../encoding/shell-word.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRef, labelText } from '../../keys/key-record.ts';
+
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../../plan/steps/own-keys.ts';
+import { quoted } from '../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import { describeObject, type LeftoverList } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -1,6 +1,6 @@
 /** Knows which files a run has written, in this process and in earlier ones. */
 import { type FileOwner, versionOf } from '../../device/built-in/connection.ts';
-import type { Journal } from '../../journal/journal.ts';
+import type { Journal } from '../../records/journal/journal.ts';
 
 export class WrittenFiles implements FileOwner {
   readonly run: string;

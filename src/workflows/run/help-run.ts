@@ -1,8 +1,9 @@
 /** Lets this machine help with a run that another machine owns, as workers do. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { OwnedRun } from '../../journal/owned-run.ts';
+
 import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
-import type { PlanHead } from '../../plan-model/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { OwnedRun } from '../../records/journal/owned-run.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { removeLateObjects } from '../cleanup/late-calls.ts';
 import { lastPhase } from './last-phase.ts';

@@ -1,6 +1,6 @@
 /** Where a run was when its last process ended. */
-import type { RunEnding } from '../../journal/entry.ts';
-import type { Journal } from '../../journal/journal.ts';
+import type { RunEnding } from '../../records/journal/entry.ts';
+import type { Journal } from '../../records/journal/journal.ts';
 
 export interface LastPhase {
   readonly state: string;

@@ -1,14 +1,14 @@
 /** Runs all steps for one item, and records in the journal how that ended. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { ItemState } from '../../journal/entry.ts';
-import { wipeClearKeys } from '../../keys/clear-key.ts';
+import { identityOf } from '../../device/proof/material.ts';
 import { fileStepsOf, writesFile } from '../../plan/steps/file-steps.ts';
 import { whyItemIsLeftOut } from '../../plan/steps/left-out-steps.ts';
-import { itemName, type PlanItem } from '../../plan-model/model.ts';
-import { workSteps } from '../../plan-model/work.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
-import { identityOf } from '../../proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { wipeClearKeys } from '../../primitives/keys/clear-key.ts';
+import type { ItemState } from '../../records/journal/entry.ts';
+import { itemName, type PlanItem } from '../../records/plans/model.ts';
+import { workSteps } from '../../records/plans/work.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';

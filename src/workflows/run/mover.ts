@@ -8,12 +8,12 @@
  * device (calls/item-waits.ts) do not count: other items take their places, also in the batches of the ramp.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { Counts, ItemRange, StoredItem } from '../../journal/journal.ts';
-import { locatorName } from '../../keys/key-record.ts';
 import { batchSize } from '../../plan/forecast/ramp.ts';
-import { plannedCause, storedReason } from '../../plan-model/causes.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import type { Counts, ItemRange, StoredItem } from '../../records/journal/journal.ts';
+import { plannedCause, storedReason } from '../../records/plans/causes.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
 import type { RunContext } from './run-context.ts';

@@ -2,15 +2,15 @@
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
-import type { Counts, SkippedBy, StoredItem } from '../../journal/journal.ts';
-import type { RunStore } from '../../journal/owned-run.ts';
-import type { CurrentMigration } from '../../ledger/current-migration.ts';
-import type { LastingFacts } from '../../ledger/lasting-facts.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import type { PlanHead, PlanItem } from '../../plan-model/model.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Counts, SkippedBy, StoredItem } from '../../records/journal/journal.ts';
+import type { RunStore } from '../../records/journal/owned-run.ts';
+import type { CurrentMigration } from '../../records/ledger/current-migration.ts';
+import type { LastingFacts } from '../../records/ledger/lasting-facts.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 import type { Leftover } from '../calls/leftovers.ts';
 import type { LaterCopies } from '../cleanup/rollback-judgement.ts';
 import type { CallClock } from '../clock.ts';

@@ -4,12 +4,12 @@
  */
 import { hostname } from 'node:os';
 import { allOf } from '../../device/in-parallel.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { RunEnding } from '../../journal/entry.ts';
-import type { InboxMessage } from '../../journal/owned-run.ts';
 import { writesFile } from '../../plan/steps/file-steps.ts';
 import { lockedDevices } from '../../plan/steps/routes.ts';
-import { verbsOf } from '../../plan-model/work.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { RunEnding } from '../../records/journal/entry.ts';
+import type { InboxMessage } from '../../records/journal/owned-run.ts';
+import { verbsOf } from '../../records/plans/work.ts';
 import type { GateKeeper } from '../calls/approval-gate.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';
 import { removeCanary, sendCanary } from '../checks/canary.ts';

@@ -1,14 +1,14 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { NOT_USABLE_YET } from '../../keys/generation.ts';
-import { shownName } from '../../keys/key-record.ts';
-import { countOnTheirWay } from '../../ledger/begun-items.ts';
-import { type LastingFacts, lastingFactsOf } from '../../ledger/lasting-facts.ts';
 import { missedCount, missedKeys, unrenewedKeys } from '../../plan/selection/missed-keys.ts';
-import { HELD } from '../../plan-model/causes.ts';
-import { isUnwrittenManifest } from '../../plan-model/facts.ts';
-import { fillsExistingKeys } from '../../plan-model/work.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { NOT_USABLE_YET } from '../../primitives/keys/generation.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
+import { countOnTheirWay } from '../../records/ledger/begun-items.ts';
+import { type LastingFacts, lastingFactsOf } from '../../records/ledger/lasting-facts.ts';
+import { HELD } from '../../records/plans/causes.ts';
+import { isUnwrittenManifest } from '../../records/plans/facts.ts';
+import { fillsExistingKeys } from '../../records/plans/work.ts';
 import type { Leftover } from '../calls/leftovers.ts';
 import type { RunState } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';

@@ -6,7 +6,7 @@
  * deleted what the earlier states need. The same is true for a rollback, which begins when the run has ended.
  */
 import { setup, transition } from 'xstate';
-import type { RunEnding } from '../../journal/entry.ts';
+import type { RunEnding } from '../../records/journal/entry.ts';
 
 export type RunState =
   | 'planned'

@@ -1,10 +1,10 @@
 /** Runs the `prepare` and `finally` blocks, which create the shared objects of a run and delete them at the end. */
 import type { Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { wipeClearKeys } from '../../keys/clear-key.ts';
 import { namedSteps, previewArguments, templateReferences } from '../../plan/steps/preview-arguments.ts';
 import { effectivePlaybook } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { wipeClearKeys } from '../../primitives/keys/clear-key.ts';
 import { describeObject, failedStep } from '../calls/leftovers.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { isComplete } from '../cleanup/cancel.ts';

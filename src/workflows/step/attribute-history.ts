@@ -1,13 +1,13 @@
 /** Reads from the journal which attributes a run has changed, and which values they had before the run. */
 import { setsAttribute } from '../../device/action-spec.ts';
-import type { CallId, ChangedAttribute } from '../../journal/entry.ts';
-import { type AttributeValue, changeIn, locatorAfter, valueIn } from '../../keys/attribute-change.ts';
-import { isKeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import { isSourceKey } from '../../plan/steps/comparisons.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { changesAttributes } from '../../plan/steps/preview-changes.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
+import { type AttributeValue, changeIn, locatorAfter, valueIn } from '../../primitives/keys/attribute-change.ts';
+import { isKeyRef, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import type { CallId, ChangedAttribute } from '../../records/journal/entry.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { type ItemRun, itemContext, sourceRole } from './item-context.ts';
 

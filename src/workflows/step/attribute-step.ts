@@ -1,13 +1,14 @@
 /** Prepares a call that changes an attribute: refuses a lock that comes too early, and reads the present value. */
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { CANARY_ITEM, type ChangedAttribute } from '../../journal/entry.ts';
-import { changeIn, restrictsExport, valueIn } from '../../keys/attribute-change.ts';
-import { FINGERPRINT_METHODS } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRef, locatorName, shownName } from '../../keys/key-record.ts';
+
 import { isSourceKey } from '../../plan/steps/comparisons.ts';
 import { transfersIn, whyLockIsEarly } from '../../plan/steps/early-locks.ts';
 import { whyLeftOut } from '../../plan/steps/left-out-steps.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { changeIn, restrictsExport, valueIn } from '../../primitives/keys/attribute-change.ts';
+import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
+import { isKeyRef, type KeyRef, locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { CANARY_ITEM, type ChangedAttribute } from '../../records/journal/entry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import type { SequenceContext } from './sequence-context.ts';

@@ -2,9 +2,9 @@
 
 import { arrivalOf } from '../../device/action-spec.ts';
 import type { Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRef, locatorName } from '../../keys/key-record.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
 import { compareKeys } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { SequenceContext } from './sequence-context.ts';

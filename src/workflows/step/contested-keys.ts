@@ -3,12 +3,12 @@
  * the key since. Then the key counts for the other run, and this run never deletes it.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { mayRun, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { makesCopy } from '../../plan/steps/routes.ts';
-import { storedReason } from '../../plan-model/causes.ts';
-import { namedSuccessorIn } from '../../plan-model/key-list.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { storedReason } from '../../records/plans/causes.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';

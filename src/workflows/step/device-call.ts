@@ -19,17 +19,17 @@ import type {
   Reconciliation,
   SourceFingerprint,
 } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId } from '../../journal/entry.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
 import { previewEach } from '../../plan/decide-items.ts';
 import { newDraft } from '../../plan/draft.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { deletesSource, isKept, makesCopy, writesReceipt } from '../../plan/steps/routes.ts';
 import { bringsOneKey, challengedSource, isCopyOf } from '../../plan/target/challenged-copies.ts';
-import { storedReason } from '../../plan-model/causes.ts';
-import { namedSuccessorIn } from '../../plan-model/key-list.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import type { CallId } from '../../records/journal/entry.ts';
+import { storedReason } from '../../records/plans/causes.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -2,9 +2,9 @@
 
 import { arrivalOf, setsAttribute } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { CANARY_ITEM, type CallId, type EntryScope } from '../../journal/entry.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { CANARY_ITEM, type CallId, type EntryScope } from '../../records/journal/entry.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

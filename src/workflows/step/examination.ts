@@ -1,12 +1,12 @@
 /** Gives the folder of a handover what a run has found out about the copies, for its answers to the other site. */
 import { carriesKeys } from '../../device/abilities.ts';
 import type { ActionCall } from '../../device/adapter.ts';
+import { refOn } from '../../device/proof/material.ts';
 import type { Examination } from '../../device/receipts.ts';
-import { isKeyRef } from '../../keys/key-record.ts';
 import { factOf } from '../../plan/steps/gated-steps.ts';
 import { writesReceipt } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
-import { refOn } from '../../proof/material.ts';
+import { isKeyRef } from '../../primitives/keys/key-record.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { GatedRun } from './pass-gate.ts';
 

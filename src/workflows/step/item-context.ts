@@ -1,12 +1,12 @@
 /** Creates the context in which the steps for one item of the plan run, and reads its source key. */
 
 import { setsAttribute } from '../../device/action-spec.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import { type KeyRecord, shownName } from '../../keys/key-record.ts';
 import { itemScope, keyRefOf, keyScope } from '../../plan/selection/sources.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
+import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';

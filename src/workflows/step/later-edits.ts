@@ -5,13 +5,14 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { fixesUsage } from '../../device/action-spec.ts';
-import { dayOf } from '../../encoding/quantities.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
-import { applicationName } from '../../keys/application-name.ts';
-import { isObjectClass } from '../../keys/key-record.ts';
-import type { Choices, CurrentMigration } from '../../ledger/current-migration.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { outOfService } from '../../ledger/out-of-service.ts';
+import { readInput } from '../../playbook/inputs.ts';
+import { dayOf } from '../../primitives/encoding/quantities.ts';
+import { applicationName } from '../../primitives/keys/application-name.ts';
+import { isObjectClass } from '../../primitives/keys/key-record.ts';
+import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
 import {
   listedHashIn,
   namedKey,
@@ -19,9 +20,8 @@ import {
   PREPARED_COLUMN,
   preparedCellIn,
   USAGE_COLUMN,
-} from '../../plan-model/key-list.ts';
-import { isEscrow, migrationOf, type PlanItem } from '../../plan-model/model.ts';
-import { readInput } from '../../playbook/inputs.ts';
+} from '../../records/plans/key-list.ts';
+import { isEscrow, migrationOf, type PlanItem } from '../../records/plans/model.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 
 type PlannedRun = Pick<RunBasis, 'plan' | 'playbook' | 'clock'>;

@@ -4,25 +4,32 @@
  */
 
 import type { ActionCall, Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { Question } from '../../gate/questions.ts';
 import { statementBehind, type Verdict } from '../../gate/verdict.ts';
 import { whyWithdrawn } from '../../gate/withdrawn.ts';
-import { CANARY_ITEM, type Entry } from '../../journal/entry.ts';
-import { FINGERPRINT_METHODS, sameFingerprint } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName, shownName } from '../../keys/key-record.ts';
-import { FINDINGS } from '../../ledger/findings.ts';
-import { consentIn, statementIn, witnessOf } from '../../ledger/run-facts.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { generatingDevices } from '../../plan/steps/step-preview.ts';
 import { cannotAdopt, judgeNamesake } from '../../plan/target/namesakes.ts';
 import { whyOtherIdIsTaken } from '../../plan/target/successor-ids.ts';
-import { namedSuccessorIn } from '../../plan-model/key-list.ts';
-import { migrationOf, type PlanHead, type PlanItem } from '../../plan-model/model.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { FINGERPRINT_METHODS, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
+import {
+  isKeyRef,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  locatorName,
+  shownName,
+} from '../../primitives/keys/key-record.ts';
+import { CANARY_ITEM, type Entry } from '../../records/journal/entry.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
+import { consentIn, statementIn, witnessOf } from '../../records/ledger/run-facts.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
+import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';

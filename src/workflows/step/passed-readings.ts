@@ -3,12 +3,12 @@
  * has changed or deleted may no longer allow them. The readings before such a call have succeeded, so they are omitted.
  */
 import { arrivalOf, setsAttribute } from '../../device/action-spec.ts';
-import type { Verification } from '../../journal/entry.ts';
-import { isRenaming } from '../../keys/attribute-change.ts';
 import { isSourceKey, provesCopy } from '../../plan/steps/comparisons.ts';
 import { namedSteps, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { deletesSource } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
+import { isRenaming } from '../../primitives/keys/attribute-change.ts';
+import type { Verification } from '../../records/journal/entry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { SequenceContext } from './sequence-context.ts';
 

@@ -1,8 +1,8 @@
 /** Finds a key that a run has changed, and that somebody has renamed since. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { followRenamedKeys } from '../../gate/renamed-keys.ts';
-import { compactRecord } from '../../keys/compact-record.ts';
-import { type KeyRecord, type Locator, locatorName } from '../../keys/key-record.ts';
+import { compactRecord } from '../../primitives/keys/compact-record.ts';
+import { type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { GatedRun } from './pass-gate.ts';
 
 /** Maps the former name of each key to which only a hint leads to its present name. */

@@ -1,13 +1,13 @@
 /** Asks the device what a call did whose answer was lost: in a timeout, with a session, or with an earlier process. */
 
 import type { ActionResult, Reconciliation } from '../../device/adapter.ts';
-import { beforeDoubt } from '../../errors/doubt.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId } from '../../journal/entry.ts';
-import { shownName } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
+import { beforeDoubt } from '../../primitives/errors/doubt.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
+import type { CallId } from '../../records/journal/entry.ts';
 import type { ItemWaits } from '../calls/item-waits.ts';
 import { attemptsOf, withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';

@@ -3,7 +3,8 @@
  * a second attempt repeats nothing.
  */
 
-import { KeyferryError } from '../../errors/keyferry-error.ts';
+import { materialOf, oldKeyHas, readIfThere, refOn } from '../../device/proof/material.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import {
   type AttributeChange,
   changeInWords,
@@ -12,13 +13,18 @@ import {
   useOf,
   valueIn,
   whyOneWay,
-} from '../../keys/attribute-change.ts';
-import { ENCRYPTING, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
-import { isOff, type KeyEntry, newer } from '../../ledger/entry.ts';
-import type { SwitchOff, Witness } from '../../ledger/facts.ts';
-import type { Ledger } from '../../ledger/ledger.ts';
-import { outOfService } from '../../ledger/out-of-service.ts';
-import { materialOf, oldKeyHas, readIfThere, refOn } from '../../proof/material.ts';
+} from '../../primitives/keys/attribute-change.ts';
+import {
+  ENCRYPTING,
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  locatorName,
+} from '../../primitives/keys/key-record.ts';
+import { isOff, type KeyEntry, newer } from '../../records/ledger/entry.ts';
+import type { SwitchOff, Witness } from '../../records/ledger/facts.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';

@@ -4,14 +4,14 @@
  */
 import { arrivalOf, isUndoable, setsAttribute } from '../../device/action-spec.ts';
 import type { Expectation, Outputs } from '../../device/adapter.ts';
-import type { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId, EntryScope, Verification } from '../../journal/entry.ts';
-import { withNameOf } from '../../keys/attribute-change.ts';
-import type { Fingerprint } from '../../keys/fingerprint.ts';
-import { isKeyRef, type KeyRef, type Locator, locatorName } from '../../keys/key-record.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
-import type { PlanItem } from '../../plan-model/model.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { withNameOf } from '../../primitives/keys/attribute-change.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { isKeyRef, type KeyRef, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import type { CallId, EntryScope, Verification } from '../../records/journal/entry.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { backoffMs } from '../calls/retry.ts';
 import type { EarlierCall } from './earlier-calls.ts';
 import { NO_CHAIN, type ValueChain } from './expiring-values.ts';

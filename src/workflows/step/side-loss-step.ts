@@ -1,7 +1,8 @@
 /** Keeps a step from locking or destroying the key of another item that has not arrived. */
-import { isAlreadyThere, type Journal, type StoredItem } from '../../journal/journal.ts';
+
 import { isHarmless, keyAtStake, type SideLoss, sideLossInWords, sideLossOf } from '../../plan/steps/side-losses.ts';
 import type { Step } from '../../playbook/model.ts';
+import { isAlreadyThere, type Journal, type StoredItem } from '../../records/journal/journal.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { SequenceContext } from './sequence-context.ts';
 

@@ -2,12 +2,12 @@
 
 import type { ActionSpec } from '../../device/action-spec.ts';
 import type { ActionResult, Outputs, Violation } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import type { CallId } from '../../journal/entry.ts';
-import { isKeyRef, type KeyRef } from '../../keys/key-record.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { provesCopy } from '../../plan/steps/comparisons.ts';
 import type { Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
+import type { CallId } from '../../records/journal/entry.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { suspensionOf } from '../calls/suspension.ts';

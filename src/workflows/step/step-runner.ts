@@ -10,15 +10,15 @@
  */
 
 import { setsAttribute } from '../../device/action-spec.ts';
-import type { ErrorCode } from '../../errors/codes.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
 import { fileStepsOf } from '../../plan/steps/file-steps.ts';
 import { falseCondition, whyLeftOut, whyWorkIsLeftOut } from '../../plan/steps/left-out-steps.ts';
 import { namedSteps, previewArguments, templateReferences, templateValue } from '../../plan/steps/preview-arguments.ts';
 import { deletesOnlyTemporaryObjects } from '../../plan/steps/routes.ts';
-import { itemName } from '../../plan-model/model.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import type { ErrorCode } from '../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { itemName } from '../../records/plans/model.ts';
 import type { ApprovalGate } from '../calls/approval-gate.ts';
 import type { RateLimiter } from '../calls/quotas.ts';
 import { attemptsOf } from '../calls/retry.ts';

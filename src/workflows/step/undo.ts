@@ -4,13 +4,13 @@
  */
 
 import type { Outputs } from '../../device/adapter.ts';
-import { KeyferryError } from '../../errors/keyferry-error.ts';
-import { CANARY_ITEM } from '../../journal/entry.ts';
-import { isRenaming } from '../../keys/attribute-change.ts';
-import { locatorName } from '../../keys/key-record.ts';
 import { isFinalChange } from '../../plan/steps/lasting-steps.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isRenaming } from '../../primitives/keys/attribute-change.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import { CANARY_ITEM } from '../../records/journal/entry.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';

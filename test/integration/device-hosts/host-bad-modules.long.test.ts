@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HostedDeviceOptions, openHostedDevice } from '../../../src/adapters/pkcs11/host/hosted-device.ts';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { PLAIN_PROFILE } from '../../support/hosts/host-profile.ts';
 import { badModule } from '../../support/modules/bad-modules/compile.ts';
 import { everyNth } from '../../support/runner/sizes.ts';

@@ -5,11 +5,11 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type HostedDeviceOptions, openHostedDevice } from '../../../src/adapters/pkcs11/host/hosted-device.ts';
 import type { Pkcs11Profile } from '../../../src/adapters/pkcs11/profile.ts';
 import type { ActionResult, InventoryQuery, KeyDevice } from '../../../src/device/adapter.ts';
-import { Interruption } from '../../../src/errors/interruption.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import type { KeyRef } from '../../../src/keys/key-record.ts';
-import { Secret } from '../../../src/keys/secret.ts';
-import { isAlive, processIdentityOf } from '../../../src/storage/process-mark.ts';
+import { Interruption } from '../../../src/primitives/errors/interruption.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../src/primitives/keys/key-record.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
+import { isAlive, processIdentityOf } from '../../../src/primitives/storage/process-mark.ts';
 import { supportProgram } from '../../support/runner/support-program.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { awaitOrphanedHosts } from '../../../src/adapters/pkcs11/host/host-register.ts';
-import { isAlive, type ProcessMark, processIdentityOf } from '../../../src/storage/process-mark.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../../src/primitives/storage/process-mark.ts';
 import { supportProgram } from '../../support/runner/support-program.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { isAlive, processIdentityOf } from '../../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../../src/primitives/storage/process-mark.ts';
 import {
   type CliOptions,
   type CliResult,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { abandonedProcesses } from '../../../src/device/hosting/remote-processes.ts';
-import { Secret } from '../../../src/keys/secret.ts';
-import { openRemoteDevice } from '../../../src/session/devices/remote-device.ts';
+import { openRemoteDevice } from '../../../src/operations/devices/remote-device.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { installCli, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 

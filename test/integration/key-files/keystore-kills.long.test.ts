@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { newKeyPair } from '../../../src/keys/new-key-pair.ts';
+import { newKeyPair } from '../../../src/primitives/keys/new-key-pair.ts';
 import { type SignalAtEntry, startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { commandsIn } from '../../support/cli/folder-commands.ts';

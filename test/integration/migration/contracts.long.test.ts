@@ -6,9 +6,9 @@ import { describe, expect, test } from 'vitest';
 import { blockMechanism } from '../../../src/device/adapter.ts';
 import { block } from '../../../src/device/kit/action.ts';
 import { CONTRACTS, HINTS, OPTIONAL_ACTIONS } from '../../../src/device/kit/contracts.ts';
+import { loadAdapters } from '../../../src/operations/project/registry.ts';
+import type { PlanDocument } from '../../../src/operations/report/documents.ts';
 import { refusalsInWords } from '../../../src/plan/wrapping/choose-mechanism.ts';
-import type { PlanDocument } from '../../../src/report/documents.ts';
-import { loadAdapters } from '../../../src/session/project/registry.ts';
 import { PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 import { errorOf } from '../../support/secrets/canary-refusals.ts';
 

@@ -6,7 +6,7 @@ import { pkcs11 } from '../../../src/adapters/pkcs11/adapter.ts';
 import { boolAttribute, textAttribute } from '../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKM, CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { notYet } from '../../../src/device/adapter.ts';
-import { parametersOf } from '../../../src/keys/curve.ts';
+import { parametersOf } from '../../../src/primitives/keys/curve.ts';
 import { GENERIC_PERSONALITY } from '../../../src/simulators/pkcs11/personality.ts';
 import { createSimulatedModule } from '../../../src/simulators/pkcs11/simulated-module.ts';
 import { filmed, restore } from '../../support/engine/crash-images.ts';

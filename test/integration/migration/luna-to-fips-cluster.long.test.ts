@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../../src/adapters/pkcs11/module/constants.ts';
-import type { CheckDocument } from '../../../src/report/documents.ts';
+import type { CheckDocument } from '../../../src/operations/report/documents.ts';
 import { inHsm } from '../../sequences/device-keys.ts';
 import { lastBlockOn, pasted } from '../../support/cli/pasted-block.ts';
 import { Authority, newPair, putCertificate, putPair, successorOf } from '../../support/migration/certified-keys.ts';

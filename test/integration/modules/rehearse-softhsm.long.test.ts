@@ -8,7 +8,7 @@ import { beforeAll, expect, test, vi } from 'vitest';
 import { ulongBytes } from '../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKK, CKM, CKO, CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { loadNativeModule } from '../../../src/adapters/pkcs11/native/native-module.ts';
-import { parametersOf } from '../../../src/keys/curve.ts';
+import { parametersOf } from '../../../src/primitives/keys/curve.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type TemplateValues, template } from '../../support/pkcs11/cryptoki-templates.ts';

@@ -13,7 +13,7 @@ import { CKA, CKK, CKM, CKO, CKU } from '../../../src/adapters/pkcs11/module/con
 import type { Cryptoki, Handle } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { encodeTemplate } from '../../../src/adapters/pkcs11/module/nested-template.ts';
 import { loadNativeModule } from '../../../src/adapters/pkcs11/native/native-module.ts';
-import { parametersOf } from '../../../src/keys/curve.ts';
+import { parametersOf } from '../../../src/primitives/keys/curve.ts';
 import { lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../../support/modules/nss.ts';

@@ -6,10 +6,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../src/keys/key-record.ts';
-import { pemFromSpki } from '../../../src/keys/public-key.ts';
-import { Secret } from '../../../src/keys/secret.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
+import type { KeyRef } from '../../../src/primitives/keys/key-record.ts';
+import { pemFromSpki } from '../../../src/primitives/keys/public-key.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { REPOSITORY } from '../../support/cli/built-cli.ts';
 import { keyferry } from '../../support/cli/cli-in-process.ts';
 import { ADAPTERS, openDevice } from '../../support/engine/adapters.ts';

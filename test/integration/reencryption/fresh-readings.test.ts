@@ -5,9 +5,9 @@ import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readManifest } from '../../../src/adapters/files/manifest.ts';
 import { openSession } from '../../../src/index.ts';
-import { KeptHistory } from '../../../src/session/project/kept-history.ts';
-import { ledgerIn } from '../../../src/session/project/read-ledger.ts';
-import { FileNames } from '../../../src/storage/file-names.ts';
+import { KeptHistory } from '../../../src/operations/project/kept-history.ts';
+import { ledgerIn } from '../../../src/operations/project/read-ledger.ts';
+import { FileNames } from '../../../src/primitives/storage/file-names.ts';
 import { editFile, encryptFile, MANIFEST, readFile, withListedFiles } from '../../support/files/listed-data.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { unwrapKw, wrapKw } from '../../../src/keys/aes-key-wrap.ts';
+import { unwrapKw, wrapKw } from '../../../src/primitives/keys/aes-key-wrap.ts';
 import { type EncryptedFiles, sha256 } from '../../support/files/encrypted-files.ts';
 import { filesUnder, PlaybookFixture, REENCRYPTING } from '../../support/playbooks/playbook-fixture.ts';
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { vault } from '../../../src/adapters/vault/adapter.ts';
 import type { Adapter } from '../../../src/device/adapter.ts';
-import { type KeyRef, labelHex } from '../../../src/keys/key-record.ts';
+import { type KeyRef, labelHex } from '../../../src/primitives/keys/key-record.ts';
 import { conformance } from '../../conformance/shipped-suite.ts';
 import { lastJson, startCli } from '../../support/cli/built-cli.ts';
 import { runCli, type Said } from '../../support/cli/cli-in-process.ts';

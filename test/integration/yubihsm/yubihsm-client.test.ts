@@ -69,7 +69,7 @@ import {
 import { COMMAND, LARGE_MESSAGE_BYTES } from '../../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { digestOfLabel, rsaUnwrap } from '../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import type { ListeningServer } from '../../../src/simulators/listen.ts';
 import { serveConnector } from '../../../src/simulators/yubihsm/connector-server.ts';
 import { DroppedReply, type YubiHsmFault } from '../../../src/simulators/yubihsm/faults.ts';

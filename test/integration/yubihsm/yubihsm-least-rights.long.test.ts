@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { CapabilityName } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { planOf, runPlan } from '../../support/engine/engine-harness.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 import {

@@ -1,5 +1,5 @@
 /** Describes the end of a migration without its random values, so that two ends can be compared. */
-import type { CheckDocument } from '../../../src/report/documents.ts';
+import type { CheckDocument } from '../../../src/operations/report/documents.ts';
 import type { Said } from '../../support/cli/cli-in-process.ts';
 import type { DeviceKey } from '../device-keys.ts';
 import { filesIn } from '../papers.ts';

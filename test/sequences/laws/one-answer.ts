@@ -4,7 +4,7 @@
  * Directly after a `check`, `migrate --dry-run`, `retire`, `overview`, the report and the library agree on counts,
  * dates and the next step. That step is never a command which has just changed nothing, unless a person must act first.
  */
-import type { MigrationDocument, OpenTask } from '../../../src/report/documents.ts';
+import type { MigrationDocument, OpenTask } from '../../../src/operations/report/documents.ts';
 import { migrateByLibrary } from '../../support/cli/library-migrate.ts';
 import type { Referee } from '../referee.ts';
 import { isToken } from '../stores.ts';

@@ -10,7 +10,7 @@ import type { Io, Output } from '../../../src/cli/terminal/io.ts';
 import { withOptions } from '../../../src/cli/terminal/printed-commands.ts';
 import { createStyles, wantsColour } from '../../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../../src/cli/views/failure-view.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import type { CliOptions, CliResult } from './built-cli.ts';
 
 /** The exit code of src/main.ts for an error that is a bug. */

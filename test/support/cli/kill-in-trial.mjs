@@ -5,7 +5,7 @@
 import { runningModule } from './running-module.mjs';
 
 const { NativeCryptoki } = await runningModule('../../../dist/adapters/pkcs11/native/native-cryptoki.js');
-const { TRIAL_LABEL } = await runningModule('../../../dist/keys/trial.js');
+const { TRIAL_LABEL } = await runningModule('../../../dist/primitives/keys/trial.js');
 
 const lastCall = new URL(import.meta.url).searchParams.get('after');
 const hasTrialLabel = (template) =>

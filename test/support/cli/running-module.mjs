@@ -2,7 +2,7 @@
  * Returns the copy of a module that this process runs, so that a test can change it. The command line and the device
  * hosts run the joined files, and other programs the single modules.
  */
-import { importJoined } from '../../../dist/storage/joined/load-joined.js';
+import { importJoined } from '../../../dist/primitives/storage/joined/load-joined.js';
 
 const isJoined = /\/(?:dist\/main|joined\/host-main)\.js$/.test(process.argv[1] ?? '');
 

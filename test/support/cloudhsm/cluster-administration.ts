@@ -7,7 +7,7 @@ import { CLOUDHSM_PROFILE } from '../../../src/adapters/cloudhsm/profile.ts';
 import { CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { openPkcs11Device } from '../../../src/adapters/pkcs11/open-device.ts';
 import type { ActionCall, ActionResult, KeyDevice } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.ts';
 import { clusterAgreement } from '../../../src/simulators/cluster/driver.ts';
 import { simulatedTool } from '../../../src/simulators/cluster/tool/simulated-tool.ts';

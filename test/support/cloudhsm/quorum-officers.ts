@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import type { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import type { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import type { SimulatedCluster } from '../../../src/simulators/cluster/cluster.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { openCloudhsmCli } from '../../../src/simulators/consoles/cloudhsm-cli/open-cloudhsm-cli.ts';

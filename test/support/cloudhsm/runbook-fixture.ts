@@ -4,13 +4,13 @@
  */
 import { execFileSync } from 'node:child_process';
 import type { DeviceSettings } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { pinnedPlaybook } from '../../../src/operations/runs/bound-playbook.ts';
+import { partScript } from '../../../src/plan/runbook/console-script.ts';
+import type { Runbook, RunbookPart } from '../../../src/plan/runbook/runbook.ts';
+import { writersFor } from '../../../src/plan/runbook/step-writer.ts';
+import { writeRunbook } from '../../../src/plan/runbook/write-runbook.ts';
 import { readPlanFile } from '../../../src/plan/saved/plan-file.ts';
-import { partScript } from '../../../src/runbook/console-script.ts';
-import type { Runbook, RunbookPart } from '../../../src/runbook/runbook.ts';
-import { writersFor } from '../../../src/runbook/step-writer.ts';
-import { writeRunbook } from '../../../src/runbook/write-runbook.ts';
-import { pinnedPlaybook } from '../../../src/session/runs/bound-playbook.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { EDITIONS } from '../../../src/simulators/consoles/editions.ts';
 import { createScript, runConsole } from '../../../src/simulators/consoles/terminals.ts';
 

@@ -1,11 +1,10 @@
 /** Makes a plan from a packaged playbook and from keys that the test describes, without any device. */
 import { join } from 'node:path';
 import { files as adapter } from '../../../src/adapters/files/adapter.ts';
-import { type KeyRecord, labelHex } from '../../../src/keys/key-record.ts';
-
-import type { Plan, PlanHead, PlanItem } from '../../../src/plan-model/model.ts';
 import type { Json, Playbook } from '../../../src/playbook/model.ts';
 import { loadPlaybook } from '../../../src/playbook/parse-playbook.ts';
+import { type KeyRecord, labelHex } from '../../../src/primitives/keys/key-record.ts';
+import type { Plan, PlanHead, PlanItem } from '../../../src/records/plans/model.ts';
 import { ADAPTERS } from '../engine/adapters.ts';
 
 const PLAYBOOKS = join(import.meta.dirname, '../../../playbooks');

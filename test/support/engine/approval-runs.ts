@@ -2,12 +2,13 @@
  * Runs the main playbook between the devices of a test fixture, with steps that two people must approve. Does not use
  * the command line.
  */
-import { currentApprovals, readApprovals, recordApproval } from '../../../src/approvals/state.ts';
-import { statementText } from '../../../src/approvals/statement.ts';
-import type { Entry } from '../../../src/journal/entry.ts';
-import { openRunStore } from '../../../src/journal/run-store.ts';
+
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import { keyRefOf } from '../../../src/plan/selection/sources.ts';
+import { currentApprovals, readApprovals, recordApproval } from '../../../src/records/approvals/state.ts';
+import { statementText } from '../../../src/records/approvals/statement.ts';
+import type { Entry } from '../../../src/records/journal/entry.ts';
+import { openRunStore } from '../../../src/records/journal/run-store.ts';
 
 import type { RunResult } from '../../../src/workflows/engine.ts';
 import type { Person } from '../migration/approval-people.ts';

@@ -1,11 +1,11 @@
 /** The program that memory-per-key.test.ts starts. It prints the bytes for each key in four structures, as JSON. */
 import { hash } from 'node:crypto';
-import type { StoredItem } from '../../../src/journal/journal.ts';
-import { compactRecord } from '../../../src/keys/compact-record.ts';
-import type { KeyRecord } from '../../../src/keys/key-record.ts';
-import type { RecordedRun } from '../../../src/ledger/run-facts.ts';
-import { LatestItems } from '../../../src/report/latest-items.ts';
-import type { RunRecord } from '../../../src/standing/run-record.ts';
+import { LatestItems } from '../../../src/operations/report/latest-items.ts';
+import type { RunRecord } from '../../../src/operations/status/run-record.ts';
+import { compactRecord } from '../../../src/primitives/keys/compact-record.ts';
+import type { KeyRecord } from '../../../src/primitives/keys/key-record.ts';
+import type { StoredItem } from '../../../src/records/journal/journal.ts';
+import type { RecordedRun } from '../../../src/records/ledger/run-facts.ts';
 import { arrived, ledgerAfter, recordedRun, stored } from '../journal/ledger-runs.ts';
 import { aPlanItem, aRecord } from '../journal/report-journal.ts';
 

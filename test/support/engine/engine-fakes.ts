@@ -1,16 +1,16 @@
 /** A source and a target in memory, and runs on them, for tests of the rules of the engine itself. */
 import { join } from 'node:path';
 import type { ActionCall, ActionResult, BoundDevice, Forecast, Reconciliation } from '../../../src/device/adapter.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import type { StoredEntry } from '../../../src/journal/journal.ts';
-import { openRunStore } from '../../../src/journal/run-store.ts';
-import type { JournalTuning } from '../../../src/journal/sqlite/journal-writer.ts';
-import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
-import { isKeyRef, type KeyRef, labelText, locatorName } from '../../../src/keys/key-record.ts';
-import { Ledger } from '../../../src/ledger/ledger.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
-import type { Plan } from '../../../src/plan-model/model.ts';
 import type { Playbook, Step } from '../../../src/playbook/model.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRef, labelText, locatorName } from '../../../src/primitives/keys/key-record.ts';
+import type { StoredEntry } from '../../../src/records/journal/journal.ts';
+import { openRunStore } from '../../../src/records/journal/run-store.ts';
+import type { JournalTuning } from '../../../src/records/journal/sqlite/journal-writer.ts';
+import { openJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
+import { Ledger } from '../../../src/records/ledger/ledger.ts';
+import type { Plan } from '../../../src/records/plans/model.ts';
 import type { CallClock } from '../../../src/workflows/clock.ts';
 import {
   type ResumeOptions,

@@ -9,7 +9,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKA, CKO } from '../../../src/adapters/pkcs11/module/constants.ts';
 import type { BoundDevice, FillRequest, OpenContext } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { FLAG } from '../../../src/simulators/pkcs11/attributes.ts';
 import { has, type SimulatedObject } from '../../../src/simulators/pkcs11/simulated-object.ts';
 import { folderOfTest } from '../runner/test-folders.ts';

@@ -3,18 +3,18 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { files } from '../../../src/adapters/files/adapter.ts';
-import type { StoredEntry } from '../../../src/journal/journal.ts';
-import { openRunStore } from '../../../src/journal/run-store.ts';
-import type { JournalTuning } from '../../../src/journal/sqlite/journal-writer.ts';
-import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
-import type { Secret } from '../../../src/keys/secret.ts';
-import { Ledger } from '../../../src/ledger/ledger.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
-import { pinnedDocument } from '../../../src/plan-model/digest.ts';
-import type { Plan, PlanHead } from '../../../src/plan-model/model.ts';
 import { resolveInputs } from '../../../src/playbook/inputs.ts';
 import type { Json, Playbook } from '../../../src/playbook/model.ts';
 import { parsePlaybook, parsePlaybookDocument } from '../../../src/playbook/parse-playbook.ts';
+import type { Secret } from '../../../src/primitives/keys/secret.ts';
+import type { StoredEntry } from '../../../src/records/journal/journal.ts';
+import { openRunStore } from '../../../src/records/journal/run-store.ts';
+import type { JournalTuning } from '../../../src/records/journal/sqlite/journal-writer.ts';
+import { openJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
+import { Ledger } from '../../../src/records/ledger/ledger.ts';
+import { pinnedDocument } from '../../../src/records/plans/digest.ts';
+import type { Plan, PlanHead } from '../../../src/records/plans/model.ts';
 import type { RollbackItem } from '../../../src/workflows/cleanup/rollback-judgement.ts';
 import type { CallClock } from '../../../src/workflows/clock.ts';
 import {

@@ -9,7 +9,7 @@ import { LUNA_CLASSIC_PROFILE } from '../../../src/adapters/luna-classic/profile
 import { CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { openPkcs11Device } from '../../../src/adapters/pkcs11/open-device.ts';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { cloudhsmPersonality } from '../../../src/simulators/cluster/cloudhsm-personality.ts';
 import { lunaClassicPersonality } from '../../../src/simulators/luna-classic/driver.ts';
 import { type DirectCryptoki, inPromises } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';

@@ -2,8 +2,9 @@
  * Makes a plan with correct devices, and then runs it on devices that a test has changed. Also returns the keys that
  * existed before.
  */
-import type { PlanItem } from '../../../src/plan-model/model.ts';
+
 import type { Playbook } from '../../../src/playbook/model.ts';
+import type { PlanItem } from '../../../src/records/plans/model.ts';
 import type { RunResult } from '../../../src/workflows/engine.ts';
 import { type Fixture, keysOn, newFixture, openDevices, type Role, type SeenKey } from './engine-fixture.ts';
 import { mainPlaybook, planOf, type RunOptions, runPlan } from './engine-harness.ts';

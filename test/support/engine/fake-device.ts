@@ -19,13 +19,13 @@ import type {
   Trust,
 } from '../../../src/device/adapter.ts';
 import { groupRepeated } from '../../../src/device/kit/repeated-keys.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import {
   FINGERPRINT_METHODS,
   type Fingerprint,
   type FingerprintMethod,
   fingerprintOf,
-} from '../../../src/keys/fingerprint.ts';
+} from '../../../src/primitives/keys/fingerprint.ts';
 import {
   type KeyAttributes,
   type KeyClass,
@@ -34,7 +34,7 @@ import {
   type KeyType,
   labelHex,
   locatorName,
-} from '../../../src/keys/key-record.ts';
+} from '../../../src/primitives/keys/key-record.ts';
 
 /** A key as a test describes it. Keys with equal `material` have equal fingerprints and KCVs. */
 export interface FakeKey {

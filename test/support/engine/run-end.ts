@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { CKA, CKO } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
-import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
+import { openJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
 import { holdsCluster } from '../../../src/simulators/cluster/cluster-store.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { StateFile } from '../../../src/simulators/state-file.ts';

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { unwrapKw, unwrapKwp, wrapKw, wrapKwp } from '../../../src/keys/aes-key-wrap.ts';
+import { unwrapKw, unwrapKwp, wrapKw, wrapKwp } from '../../../src/primitives/keys/aes-key-wrap.ts';
 import { REPOSITORY } from '../cli/built-cli.ts';
 import { makeNssToken } from '../modules/nss.ts';
 import { aPair, type PairKind, write } from '../modules/object-kinds.ts';

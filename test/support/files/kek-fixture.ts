@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { ALGORITHM } from '../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { type CapabilityName, capabilityMask } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { OBJECT_TYPE, ORIGIN } from '../../../src/adapters/yubihsm/wire/objects.ts';
-import { newKeyPair } from '../../../src/keys/new-key-pair.ts';
+import { newKeyPair } from '../../../src/primitives/keys/new-key-pair.ts';
 import { TransitEngine } from '../../../src/simulators/vault/transit-engine.ts';
 import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { materialFromPkcs8 } from '../../../src/simulators/yubihsm/key-material.ts';

@@ -4,7 +4,7 @@
  */
 import { openHostedDevice } from '../../../src/adapters/pkcs11/host/hosted-device.ts';
 import type { Pkcs11Profile } from '../../../src/adapters/pkcs11/profile.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 
 const [home = '', log = '', action = ''] = process.argv.slice(2);
 process.on('SIGINT', () => process.stdout.write('interrupted\n'));

@@ -5,7 +5,7 @@ import type { HostSetup } from '../../../src/adapters/pkcs11/host/host-setup.ts'
 import { serveParent } from '../../../src/adapters/pkcs11/host/serve-parent.ts';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
 import type { OpenDevice } from '../../../src/device/hosting/device-server.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 
 /** `wait` and `function` return when this file appears beside the log. */
 const isReleased = async (log: string): Promise<void> => {

@@ -4,7 +4,7 @@
  * strict umask here.
  */
 import { writeSync } from 'node:fs';
-import { type ClaimFolder, claim } from '../../../src/storage/claims.ts';
+import { type ClaimFolder, claim } from '../../../src/primitives/storage/claims.ts';
 
 const [path = '', ...texts] = process.argv.slice(2);
 const account = Number(process.env.ACCOUNT ?? 0);
@@ -22,7 +22,9 @@ async function take(folder: ClaimFolder): Promise<string> {
 
 if (account !== 0) {
   // Another account may not be able to read this repository. After one call, everything is loaded.
-  await import('../../../src/storage/sqlite.ts').then(({ openSqlite }) => openSqlite({ path: ':memory:' }).close());
+  await import('../../../src/primitives/storage/sqlite.ts').then(({ openSqlite }) =>
+    openSqlite({ path: ':memory:' }).close(),
+  );
   process.setgroups?.([]);
   process.setgid?.(account);
   process.setuid?.(account);

@@ -7,9 +7,9 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { lockRun } from '../../../src/journal/run-lock.ts';
-import { openJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import { lockRun } from '../../../src/records/journal/run-lock.ts';
+import { openJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
 import { A_RUN, aCall, anIntent, anItem, anOutcome } from './journal-fixtures.ts';
 
 const print = (line: string | number): void => void writeSync(1, `${line}\n`);

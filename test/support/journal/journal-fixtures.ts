@@ -1,6 +1,6 @@
 /** Creates plan items, heads, calls and entries for tests of journals. */
-import type { CallId, Entry, ItemState } from '../../../src/journal/entry.ts';
-import type { PlanItem } from '../../../src/plan-model/model.ts';
+import type { CallId, Entry, ItemState } from '../../../src/records/journal/entry.ts';
+import type { PlanItem } from '../../../src/records/plans/model.ts';
 
 export const A_RUN = '20261122-101530-1f2ab3';
 

@@ -1,7 +1,7 @@
 /** Creates journals on disk that are deleted after each test. */
-import type { Journal } from '../../../src/journal/journal.ts';
-import type { JournalTuning } from '../../../src/journal/sqlite/journal-writer.ts';
-import { createJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
+import type { Journal } from '../../../src/records/journal/journal.ts';
+import type { JournalTuning } from '../../../src/records/journal/sqlite/journal-writer.ts';
+import { createJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
 import { A_RUN, aHead, planItems } from './journal-fixtures.ts';
 

@@ -1,10 +1,10 @@
 /** Creates the records of runs from which the ledger gets its facts. */
 import type { Fact } from '../../../src/device/action-spec.ts';
-import type { StoredEntry, StoredItem } from '../../../src/journal/journal.ts';
-import type { KeyRecord } from '../../../src/keys/key-record.ts';
-import { Ledger } from '../../../src/ledger/ledger.ts';
-import { addRun, type RecordedRun } from '../../../src/ledger/run-facts.ts';
-import type { PlanDevice, PlanHead, PlanStepLine } from '../../../src/plan-model/model.ts';
+import type { KeyRecord } from '../../../src/primitives/keys/key-record.ts';
+import type { StoredEntry, StoredItem } from '../../../src/records/journal/journal.ts';
+import { Ledger } from '../../../src/records/ledger/ledger.ts';
+import { addRun, type RecordedRun } from '../../../src/records/ledger/run-facts.ts';
+import type { PlanDevice, PlanHead, PlanStepLine } from '../../../src/records/plans/model.ts';
 import { aPlanHead, aPlanItem } from './report-journal.ts';
 
 const aDevice = (name: string, serial: string): PlanDevice => {

@@ -1,10 +1,11 @@
 /** Creates the journal of a finished run with keys, for tests of views and reports. */
-import type { Entry } from '../../../src/journal/entry.ts';
-import type { Journal } from '../../../src/journal/journal.ts';
-import { createJournal } from '../../../src/journal/sqlite/sqlite-journal.ts';
-import { type KeyRecord, labelHex } from '../../../src/keys/key-record.ts';
-import { PLAN_FORMAT, type PlanHead, type PlanItem } from '../../../src/plan-model/model.ts';
-import { openHome } from '../../../src/storage/home.ts';
+
+import { type KeyRecord, labelHex } from '../../../src/primitives/keys/key-record.ts';
+import { openHome } from '../../../src/primitives/storage/home.ts';
+import type { Entry } from '../../../src/records/journal/entry.ts';
+import type { Journal } from '../../../src/records/journal/journal.ts';
+import { createJournal } from '../../../src/records/journal/sqlite/sqlite-journal.ts';
+import { PLAN_FORMAT, type PlanHead, type PlanItem } from '../../../src/records/plans/model.ts';
 import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 export const REPORT_RUN = '20261122-101530-abc123';

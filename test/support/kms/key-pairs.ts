@@ -1,7 +1,7 @@
 /** A migration of key pairs with several uses from a simulated token to AWS KMS. `spare` can be its escrow. */
 import { join } from 'node:path';
 import { CKM } from '../../../src/adapters/pkcs11/module/constants.ts';
-import type { Usage } from '../../../src/keys/key-record.ts';
+import type { Usage } from '../../../src/primitives/keys/key-record.ts';
 import { inHsm } from '../../sequences/device-keys.ts';
 import { MigrationFixture, simulated } from '../migration/migration-fixture.ts';
 import { template } from '../pkcs11/cryptoki-templates.ts';

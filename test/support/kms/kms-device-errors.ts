@@ -1,7 +1,7 @@
 /**
  * Returns the error with which a device call rejects. The test fails if the call succeeds, or if the error is a bug.
  */
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 
 export async function caught(call: Promise<unknown>): Promise<KeyferryError> {
   try {

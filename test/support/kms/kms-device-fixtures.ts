@@ -15,10 +15,10 @@ import { type Comparison, KmsConnection, type Settle } from '../../../src/adapte
 import { KmsDevice } from '../../../src/adapters/kms/open-device.ts';
 import { openTransport } from '../../../src/adapters/kms/transport.ts';
 import type { ActionCall, ActionResult, DeviceSettings, KeyDevice, OpenContext } from '../../../src/device/adapter.ts';
-import type { ImportParameters } from '../../../src/keys/import-parameters.ts';
-import { type KeyRecord, type KeyRef, type KeyType, labelHex } from '../../../src/keys/key-record.ts';
-import type { PublicKey } from '../../../src/keys/public-key.ts';
-import type { WrappedKey } from '../../../src/keys/wrapped-key.ts';
+import type { ImportParameters } from '../../../src/primitives/keys/import-parameters.ts';
+import { type KeyRecord, type KeyRef, type KeyType, labelHex } from '../../../src/primitives/keys/key-record.ts';
+import type { PublicKey } from '../../../src/primitives/keys/public-key.ts';
+import type { WrappedKey } from '../../../src/primitives/keys/wrapped-key.ts';
 import { inProcessHandler } from '../../../src/simulators/kms/driver.ts';
 import { DroppedConnection } from '../../../src/simulators/kms/http-messages.ts';
 import {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createPublicKey } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ApproverKey, approverKey } from '../../../src/keys/signing-key.ts';
+import { type ApproverKey, approverKey } from '../../../src/primitives/keys/signing-key.ts';
 import { temporaryFolder } from '../runner/temporary-folder.ts';
 
 const openssl = (args: readonly string[], input?: string): Buffer =>

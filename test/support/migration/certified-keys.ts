@@ -11,8 +11,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CKK, CKM, CKO } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { certificateTemplate } from '../../../src/adapters/pkcs11/objects/certificate-template.ts';
-import { derElement, elementsOf, TAG } from '../../../src/encoding/der.ts';
-import { labelHex } from '../../../src/keys/key-record.ts';
+import { derElement, elementsOf, TAG } from '../../../src/primitives/encoding/der.ts';
+import { labelHex } from '../../../src/primitives/keys/key-record.ts';
 import {
   type CertificateParts,
   issueCertificate,

@@ -5,7 +5,7 @@ import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
-import type { MigrationDocument } from '../../../src/report/documents.ts';
+import type { MigrationDocument } from '../../../src/operations/report/documents.ts';
 import type { Said } from '../cli/cli-in-process.ts';
 import { commandsIn, commandsThrough, type FolderCommands } from '../cli/folder-commands.ts';
 import { workbookOf } from '../files/workbooks.ts';

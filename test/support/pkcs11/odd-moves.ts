@@ -13,10 +13,10 @@ import {
   type Handle,
   type Mechanism,
 } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
-import type { Plan } from '../../../src/plan-model/model.ts';
 import { bindContracts, contractRoles } from '../../../src/playbook/bind-contracts.ts';
 import type { Json, Playbook } from '../../../src/playbook/model.ts';
 import { parsePlaybook } from '../../../src/playbook/parse-playbook.ts';
+import type { Plan } from '../../../src/records/plans/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { ADAPTERS } from '../engine/adapters.ts';
 import { fixtureAt, openedDevices } from '../engine/engine-fixture.ts';

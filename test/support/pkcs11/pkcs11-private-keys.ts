@@ -12,8 +12,8 @@ import {
   privateDecrypt,
 } from 'node:crypto';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../src/keys/key-record.ts';
-import type { WrappedKey } from '../../../src/keys/wrapped-key.ts';
+import type { KeyRef } from '../../../src/primitives/keys/key-record.ts';
+import type { WrappedKey } from '../../../src/primitives/keys/wrapped-key.ts';
 
 /** Never on a device: 2048 bits, and one for payloads that do not fit under those. */
 export const OUTSIDE = generateKeyPairSync('rsa', { modulusLength: 2048 });

@@ -1,7 +1,7 @@
 /** Makes plans with a source and a target of fake keys. Each test gets its own folder. */
 import { makePlan } from '../../../src/plan/make-plan.ts';
 import type { MakePlanOptions } from '../../../src/plan/plan-options.ts';
-import type { Plan, PlanItem } from '../../../src/plan-model/model.ts';
+import type { Plan, PlanItem } from '../../../src/records/plans/model.ts';
 import { type FakeDevice, type FakeDeviceOptions, fakeDevice } from '../engine/fake-device.ts';
 import { aPlaybook } from './plan-playbook.ts';
 

@@ -5,7 +5,7 @@
 import { files } from '../../../src/adapters/files/adapter.ts';
 import type { ActionSpec } from '../../../src/device/action-spec.ts';
 import type { Expression, Json, Playbook, Reference, Scope, Step, Template } from '../../../src/playbook/model.ts';
-import { type ObjectShape, optional, type Shape, type ValueType } from '../../../src/schema/shape.ts';
+import { type ObjectShape, optional, type Shape, type ValueType } from '../../../src/primitives/schema/shape.ts';
 
 export const PLACE = { file: 'test.yaml', line: 1, column: 1 };
 

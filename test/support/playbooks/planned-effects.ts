@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
-import type { PlanDocument, PlannedEffect } from '../../../src/report/documents.ts';
+import type { PlanDocument, PlannedEffect } from '../../../src/operations/report/documents.ts';
 import { tracesIn } from '../engine/run-end.ts';
 import { keysInKms } from '../kms/kms-route-oracle.ts';
 import type { PlaybookFixture } from './playbook-fixture.ts';

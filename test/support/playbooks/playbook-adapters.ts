@@ -16,7 +16,7 @@ import {
   required,
   type Shape,
   withDefault,
-} from '../../../src/schema/shape.ts';
+} from '../../../src/primitives/schema/shape.ts';
 
 const key = (description = 'a key'): Shape => ({ kind: 'opaque', type: 'key', description });
 const artifact: Shape = { kind: 'opaque', type: 'artifact' };

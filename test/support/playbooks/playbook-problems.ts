@@ -4,10 +4,10 @@
  */
 
 import { files } from '../../../src/adapters/files/adapter.ts';
-import type { Diagnostic } from '../../../src/errors/diagnostic.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
 import { parsePlaybook } from '../../../src/playbook/parse-playbook.ts';
+import type { Diagnostic } from '../../../src/primitives/errors/diagnostic.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { TEST_ADAPTERS } from './playbook-adapters.ts';
 
 export const parse = (text: string): Playbook =>

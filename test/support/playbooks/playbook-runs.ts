@@ -5,7 +5,7 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { addressFingerprint } from '../../../src/keys/address-fingerprint.ts';
+import { addressFingerprint } from '../../../src/primitives/keys/address-fingerprint.ts';
 import { STORES } from '../../sequences/stores.ts';
 import { accountKeys } from '../kms/kms-route-oracle.ts';
 import { CertificateAuthority } from '../migration/certificate-authority.ts';

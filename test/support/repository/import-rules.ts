@@ -65,9 +65,9 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/adapters/files/': 'files',
   'src/device/hosting/': 'hosting',
   'src/adapters/pkcs11/': 'pkcs11',
-  'src/formats/certificates/': 'certificates',
-  'src/formats/encrypted-data/': 'encrypted-data',
-  'src/formats/cloud-packages/': 'cloud-packages',
+  'src/primitives/formats/certificates/': 'certificates',
+  'src/primitives/formats/encrypted-data/': 'encrypted-data',
+  'src/primitives/formats/cloud-packages/': 'cloud-packages',
 };
 const ROOM_LAYERS = ['kit', 'hosting'];
 
@@ -246,20 +246,20 @@ const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** What the engine sees of a journal. The other files of the folder store it. */
 const JOURNAL_PORTS = [
-  'src/journal/entry.ts',
-  'src/journal/journal.ts',
-  'src/journal/owned-run.ts',
-  'src/journal/shared-work.ts',
+  'src/records/journal/entry.ts',
+  'src/records/journal/journal.ts',
+  'src/records/journal/owned-run.ts',
+  'src/records/journal/shared-work.ts',
 ];
 
 export function layerOf(path: string): string | null {
   if (path === 'src/main.ts' || path === 'src/process.ts') return 'main';
   if (path === 'src/index.ts') return 'library';
   if (path === 'src/adapter.ts') return 'adapter-entry';
-  if (path === 'src/lists-by-key.ts') return 'lists';
-  if (path === 'src/v8-settings.ts') return 'v8';
+  if (path === 'src/primitives/lists-by-key.ts') return 'lists';
+  if (path === 'src/primitives/v8-settings.ts') return 'v8';
   if (posix.dirname(path) === 'src/device') return 'adapter-port';
-  if (path === 'src/session/project/registry.ts' || path === 'src/session/project/plug-ins.ts')
+  if (path === 'src/operations/project/registry.ts' || path === 'src/operations/project/plug-ins.ts')
     return 'adapter-registry';
   if (JOURNAL_PORTS.includes(path)) return 'journal-port';
   const room = Object.keys(ROOMS).find((each) => path.startsWith(each));
@@ -272,7 +272,7 @@ export function layerOf(path: string): string | null {
 /** Packages that have one home; a second place would be a second way to do the same thing. */
 const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]; readonly reason: string }>> = {
   xstate: {
-    homes: ['src/workflows/', 'src/approvals/'],
+    homes: ['src/workflows/', 'src/records/approvals/'],
     reason: 'state machines are the engine’s inside and may be replaced there',
   },
   commander: { homes: ['src/cli/'], reason: 'only commands parse command lines' },
@@ -290,20 +290,23 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
   },
   'node-forge': { homes: ['src/adapters/keystore/'], reason: 'it only opens the containers of keystores' },
   'bcrypt-pbkdf': { homes: ['src/adapters/keystore/'], reason: 'it only opens the key files of OpenSSH' },
-  yauzl: { homes: ['src/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
-  saxes: { homes: ['src/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
-  numfmt: { homes: ['src/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
+  yauzl: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
+  saxes: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
+  numfmt: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
   koffi: {
     homes: [
       'src/adapters/pkcs11/native/',
 
-      'src/storage/koffi-settings.ts',
+      'src/primitives/storage/koffi-settings.ts',
       'src/adapters/files/libc.ts',
     ],
     reason: 'an optional package that only the native driver and some system calls on files need',
   },
-  '@photostructure/sqlite': { homes: ['src/storage/'], reason: 'whoever provides SQLite stands behind one interface' },
-  'node:sqlite': { homes: ['src/storage/'], reason: 'whoever provides SQLite stands behind one interface' },
+  '@photostructure/sqlite': {
+    homes: ['src/primitives/storage/'],
+    reason: 'whoever provides SQLite stands behind one interface',
+  },
+  'node:sqlite': { homes: ['src/primitives/storage/'], reason: 'whoever provides SQLite stands behind one interface' },
 };
 
 export type Exceptions = Readonly<Record<string, string>>;
@@ -501,11 +504,11 @@ const VENDOR_FREE = [
   'src/workflows/',
   'src/plan/',
   'src/cli/',
-  'src/runbook/',
-  'src/session/',
-  'src/migration/survey/',
-  'src/migration/check/',
-  'src/rehearsal/',
+  'src/plan/runbook/',
+  'src/operations/',
+  'src/operations/migration/survey/',
+  'src/operations/migration/check/',
+  'src/operations/rehearsal/',
 ];
 
 export function checkVendorNames(files: SourceFiles, exceptions: Exceptions = {}): Finding[] {

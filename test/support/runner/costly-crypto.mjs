@@ -37,7 +37,7 @@ function numberOf(count, isText) {
 }
 
 /**
- * Keys from `generateKeyPairSync` can make Node.js 20 hang (src/keys/new-key-pair.ts), so tests get copies of them.
+ * Keys from `generateKeyPairSync` can make Node.js 20 hang (src/primitives/keys/new-key-pair.ts), so tests get copies of them.
  * This hides nothing in keyferry, because the linter forbids that function in `src`.
  */
 function returningCopies(generate) {

@@ -1,7 +1,7 @@
 /**
  * Lets the folder in KEYFERRY_TEST_LOCKS take the place of /run/lock. The claims of killed runs would stay there for 30
  * days, and slow down every keyferry on this computer. keyferry has no setting for this, because all its processes must
- * choose the same folder. These three functions are the ones that get the path in src/storage/claims.ts.
+ * choose the same folder. These three functions are the ones that get the path in src/primitives/storage/claims.ts.
  */
 
 // An `import` would load more of Node.js than a command does, and the benchmark would measure that.

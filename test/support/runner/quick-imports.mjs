@@ -12,7 +12,7 @@ import threads from 'node:worker_threads';
 const isHost = process.argv[1]?.endsWith('/host-main.js') === true;
 
 // The processes of the test runner get the setting that keyferry has for itself (`delayOptimisation` in
-// src/v8-settings.ts). A host sets it only when its device is open.
+// src/primitives/v8-settings.ts). A host sets it only when its device is open.
 if (process.versions.node.startsWith('20.') && !isHost) setFlagsFromString('--interrupt-budget=1000000');
 
 // The only thread that a host starts waits for the death of its parent (serve-parent.ts). No test kills its own

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { openSqlite } from '../../../src/primitives/storage/sqlite.ts';
 import { PackedObject } from '../../../src/simulators/pkcs11/packed-object.ts';
-import { openSqlite } from '../../../src/storage/sqlite.ts';
 
 interface StoredObject {
   /** Grows with every change on the token. */

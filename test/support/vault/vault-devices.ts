@@ -1,7 +1,7 @@
 /** Opens the adapter vault without a devices file. */
 import { tmpdir } from 'node:os';
 import type { KeyDevice } from '../../../src/device/adapter.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { openDevice } from '../engine/adapters.ts';
 
 /** The conformance cases that apply neither to the real server nor to the simulated one. */

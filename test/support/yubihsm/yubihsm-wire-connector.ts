@@ -3,7 +3,7 @@ import { type Connector, ConnectorFailure } from '../../../src/adapters/yubihsm/
 import { type Login, passwordLogin } from '../../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../../src/adapters/yubihsm/session/open-session.ts';
 import type { Session } from '../../../src/adapters/yubihsm/session/session.ts';
-import { Secret } from '../../../src/keys/secret.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import type { WireDevice } from './yubihsm-wire-device.ts';
 
 /** What happens to a reply: other bytes, or null for none at all. */

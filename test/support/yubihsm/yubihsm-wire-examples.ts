@@ -8,7 +8,7 @@ import type { Command } from '../../../src/adapters/yubihsm/commands/command.ts'
 import type { CommandCaller } from '../../../src/adapters/yubihsm/session/session.ts';
 import { labelOf, WireError } from '../../../src/adapters/yubihsm/wire/bytes.ts';
 
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { factoryLogin, openWireSession, WireConnector } from './yubihsm-wire-connector.ts';
 import { errorFrame, frameOf, WireDevice } from './yubihsm-wire-device.ts';
 import { fromHex, toHex } from './yubihsm-wire-vectors.ts';

@@ -2,7 +2,7 @@
 import { ECDH, generateKeyPairSync } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { ownersAmong, publicKeyName } from '../../../src/device/certificate-owners.ts';
-import { contentOf, derElement, elementsOf, TAG } from '../../../src/encoding/der.ts';
+import { contentOf, derElement, elementsOf, TAG } from '../../../src/primitives/encoding/der.ts';
 
 const newSpki = (): Uint8Array =>
   generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'der' });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ActionSpec } from '../../../src/device/action-spec.ts';
 import { changes } from '../../../src/device/kit/predictions.ts';
-import { effectLines } from '../../../src/plan-model/effects.ts';
+import { effectLines } from '../../../src/records/plans/effects.ts';
 import { planned, theFakes } from '../../support/playbooks/plan-making.ts';
 import { anAction, aPlaybook, aStep, theKey } from '../../support/playbooks/plan-playbook.ts';
 

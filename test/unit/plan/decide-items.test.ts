@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Finding } from '../../../src/device/adapter.ts';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import type { KeyRef } from '../../../src/keys/key-record.ts';
 import type { Step } from '../../../src/playbook/model.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../src/primitives/keys/key-record.ts';
 import { type FakeDeviceOptions, fakeRecord } from '../../support/engine/fake-device.ts';
 import { planned, SALT } from '../../support/playbooks/plan-making.ts';
 import {

@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { AdapterSpec, BoundDevice } from '../../../src/device/adapter.ts';
+import { readPlaybook } from '../../../src/operations/project/named-playbook.ts';
 import { deviceUses, usedObjects } from '../../../src/plan/steps/device-use.ts';
 import { bindContracts, contractRoles } from '../../../src/playbook/bind-contracts.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
-import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { ADAPTERS } from '../../support/engine/adapters.ts';
 import { fakeRecord } from '../../support/engine/fake-device.ts';
 import { PLAYBOOKS } from '../../support/playbooks/playbook-fixture.ts';

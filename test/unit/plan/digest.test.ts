@@ -1,8 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Curve } from '../../../src/keys/key-record.ts';
-import { digestDocument, documentDigest, hashItems, itemLine, pinnedDocument } from '../../../src/plan-model/digest.ts';
-import type { PlanHead } from '../../../src/plan-model/model.ts';
+import type { Curve } from '../../../src/primitives/keys/key-record.ts';
+import {
+  digestDocument,
+  documentDigest,
+  hashItems,
+  itemLine,
+  pinnedDocument,
+} from '../../../src/records/plans/digest.ts';
+import type { PlanHead } from '../../../src/records/plans/model.ts';
 import type { FakeKey } from '../../support/engine/fake-device.ts';
 import { type PlanSetup, planned, theFakes } from '../../support/playbooks/plan-making.ts';
 import { ACTIONS, aPlaybook, aStep } from '../../support/playbooks/plan-playbook.ts';

@@ -4,10 +4,10 @@ import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { conversionNotes } from '../../../src/adapters/files/conversion-notes.ts';
 import { readManifest } from '../../../src/adapters/files/manifest.ts';
-import { labelHex } from '../../../src/keys/key-record.ts';
-import { readLeaveList } from '../../../src/ledger/leave-list.ts';
 import { listedKeys } from '../../../src/plan/selection/listed-keys.ts';
 import { readKeyList } from '../../../src/plan/selection/read-key-list.ts';
+import { labelHex } from '../../../src/primitives/keys/key-record.ts';
+import { readLeaveList } from '../../../src/records/ledger/leave-list.ts';
 import { workbookParts, zipOf } from '../../support/files/workbooks.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 

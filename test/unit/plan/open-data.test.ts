@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { readPlaybook } from '../../../src/operations/project/named-playbook.ts';
+import { packagedPlaybook } from '../../../src/operations/project/package-files.ts';
 import { openDataWarnings } from '../../../src/plan/retirement/open-data.ts';
-import type { PlanItem } from '../../../src/plan-model/model.ts';
-import { packagedPlaybook } from '../../../src/session/package-files.ts';
-import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
+import type { PlanItem } from '../../../src/records/plans/model.ts';
 import { arrived, ledgerAfter, listedFile, recordedRun, stored } from '../../support/journal/ledger-runs.ts';
 import { aRecord } from '../../support/journal/report-journal.ts';
 

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { isPlanFile, readPlanFile, writePlanFile } from '../../../src/plan/saved/plan-file.ts';
-import { ItemsHash, itemLine } from '../../../src/plan-model/digest.ts';
-import type { PlanItem } from '../../../src/plan-model/model.ts';
+import { ItemsHash, itemLine } from '../../../src/records/plans/digest.ts';
+import type { PlanItem } from '../../../src/records/plans/model.ts';
 import { type MadePlan, planned } from '../../support/playbooks/plan-making.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 

@@ -2,11 +2,11 @@ import { generateKeyPairSync } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { createCelEnvironment } from '../../../src/playbook/cel-environment.ts';
 import { compileCondition } from '../../../src/playbook/condition.ts';
 import type { Expression, Playbook, Step } from '../../../src/playbook/model.ts';
 import { fromJson, Problems } from '../../../src/playbook/source-tree.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { planned } from '../../support/playbooks/plan-making.ts';
 import {
   ACTIONS,

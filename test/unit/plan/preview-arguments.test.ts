@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { isNotYet } from '../../../src/device/adapter.ts';
 import { isKnown, mayRun, previewArguments, templateReferences } from '../../../src/plan/steps/preview-arguments.ts';
 import type { Scope, Template } from '../../../src/playbook/model.ts';
-import { withDefault } from '../../../src/schema/shape.ts';
+import { withDefault } from '../../../src/primitives/schema/shape.ts';
 import {
   ACTIONS,
   anAction,

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readKeyList } from '../../../src/plan/selection/read-key-list.ts';
-import { preparedCellIn } from '../../../src/plan-model/key-list.ts';
+import { preparedCellIn } from '../../../src/records/plans/key-list.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const ID = '1234abcd-12ab-34cd-56ef-1234567890ab';

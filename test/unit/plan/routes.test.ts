@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { BoundDevice } from '../../../src/device/adapter.ts';
+import { readPlaybook } from '../../../src/operations/project/named-playbook.ts';
 import { lockedDevices, routeProblems, routesOf, usableMechanisms } from '../../../src/plan/steps/routes.ts';
-import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
 import { ACTIONS, aPlaybook, aStep, literal } from '../../support/playbooks/plan-playbook.ts';
 import { PLAYBOOKS, PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 

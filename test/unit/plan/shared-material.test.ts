@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { KeyRef } from '../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../src/primitives/keys/key-record.ts';
 import type { FakeDevice, FakeKey } from '../../support/engine/fake-device.ts';
 import { planned } from '../../support/playbooks/plan-making.ts';
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKF_MECHANISM, CKM, CKO, CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { makePlan } from '../../../src/plan/make-plan.ts';
-import { mechanismSentences, type Plan } from '../../../src/plan-model/model.ts';
+import { mechanismSentences, type Plan } from '../../../src/records/plans/model.ts';
 import type { DirectCryptoki } from '../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { changed, inputsOf, journalOf, resume } from '../../support/engine/engine-harness.ts';
 import { slowRefusalOf } from '../../support/pkcs11/cryptoki-templates.ts';

@@ -1,8 +1,8 @@
 /** A backup names the keys that a forgotten retirement may have weakened. */
 import { expect, test } from 'vitest';
 import { weakBackupWarnings } from '../../../src/plan/retirement/switched-off-keys.ts';
-import type { PlanItem } from '../../../src/plan-model/model.ts';
 import type { Playbook } from '../../../src/playbook/model.ts';
+import type { PlanItem } from '../../../src/records/plans/model.ts';
 
 const playbookFor = (establishes: string) => ({ finally: [{ spec: { establishes } }] }) as unknown as Playbook;
 

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../../src/index.ts';
+import type { PlanDocument } from '../../../src/operations/report/documents.ts';
 import { type ListChoice, readKeyList } from '../../../src/plan/selection/read-key-list.ts';
-import type { PlanDocument } from '../../../src/report/documents.ts';
 import { keystoreFolder } from '../../support/files/keystore-files.ts';
 import { type TestBook, type Value, workbookOf, workbookParts, zipOf } from '../../support/files/workbooks.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';

@@ -3,8 +3,8 @@ import { chmodSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { type DevicesFile, loadDevicesFile } from '../../../src/playbook/devices-file.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 import { TEST_ADAPTERS } from '../../support/playbooks/playbook-adapters.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { keyScope } from '../../../src/playbook/key-scope.ts';
 import type { Scope, Template } from '../../../src/playbook/model.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { labelled, parse, problemsOf, where, withHead } from '../../support/playbooks/playbook-problems.ts';
 
 const SCOPE: Scope = {

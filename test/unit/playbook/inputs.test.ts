@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { Secret } from '../../../src/keys/secret.ts';
 import { type ResolvedInputs, resolveInputs, type SecretsMode } from '../../../src/playbook/inputs.ts';
 import type { InputSpec, Json } from '../../../src/playbook/model.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 
 const INPUTS: Readonly<Record<string, InputSpec>> = {
   prefix: { type: 'string', default: 'payments-' },

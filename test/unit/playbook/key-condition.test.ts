@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { KeyRecord } from '../../../src/keys/key-record.ts';
 import { compileKeyCondition } from '../../../src/playbook/condition.ts';
 import { keyScope } from '../../../src/playbook/key-scope.ts';
+import type { KeyRecord } from '../../../src/primitives/keys/key-record.ts';
 
 const fields: Record<string, string | number | boolean> = {
   label: 'payments-1',

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
 import { loadPlaybook, parsePlaybookDocument } from '../../../src/playbook/parse-playbook.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 
 import { TEST_ADAPTERS } from '../../support/playbooks/playbook-adapters.ts';
 import { diagnosticsOf, parse, problemsOf, where, withHead } from '../../support/playbooks/playbook-problems.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { readDevicesFile } from '../../../src/session/project/read-devices.ts';
+import { readDevicesFile } from '../../../src/operations/project/read-devices.ts';
 import { makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 
 const MODULES = '.config/pkcs11/modules';

@@ -2,7 +2,7 @@ import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { DeviceSettings } from '../../../src/device/adapter.ts';
-import { readDevicesFile } from '../../../src/session/project/read-devices.ts';
+import { readDevicesFile } from '../../../src/operations/project/read-devices.ts';
 import { keyferry } from '../../support/cli/cli-in-process.ts';
 import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { loadAdapters } from '../../../src/operations/project/registry.ts';
 import { loadDevicesFile } from '../../../src/playbook/devices-file.ts';
-import { loadAdapters } from '../../../src/session/project/registry.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const adapters = await loadAdapters();

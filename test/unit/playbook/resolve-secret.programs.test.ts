@@ -2,10 +2,10 @@ import { chmodSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
-import { Secret } from '../../../src/keys/secret.ts';
 import { resolveSecret } from '../../../src/playbook/resolve-secret.ts';
 import { type SecretReference, secretSettingOf } from '../../../src/playbook/secret-reference.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
+import { Secret } from '../../../src/primitives/keys/secret.ts';
 import { type DevicesFolder, makeDevicesFolder } from '../../support/cli/devices-folder.ts';
 
 let folder: DevicesFolder;

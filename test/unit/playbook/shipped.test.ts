@@ -1,10 +1,10 @@
 /** Holds the table of the shipped playbooks against the files in playbooks/. */
 import { expect, test } from 'vitest';
+import { readPlaybook } from '../../../src/operations/project/named-playbook.ts';
+import { packagedPlaybooks } from '../../../src/operations/project/package-files.ts';
+import { readStarter } from '../../../src/operations/project/starter.ts';
 import { ROUTES, SHIPPED } from '../../../src/playbook/shipped.ts';
 import { isRetiring, STAGES } from '../../../src/playbook/stages.ts';
-import { packagedPlaybooks } from '../../../src/session/package-files.ts';
-import { readPlaybook } from '../../../src/session/project/named-playbook.ts';
-import { readStarter } from '../../../src/session/project/starter.ts';
 
 test('the table has one row for each file', () => {
   expect(Object.keys(SHIPPED).sort()).toEqual(packagedPlaybooks().toSorted());

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { entryOf, fromJson, Problems, textOf, toJson } from '../../../src/playbook/source-tree.ts';
 import { parseYaml } from '../../../src/playbook/yaml.ts';
-import { decodeText } from '../../../src/storage/text.ts';
+import { decodeText } from '../../../src/primitives/storage/text.ts';
 
 function read(text: string): { json: unknown; said: string[] } {
   const problems = new Problems();

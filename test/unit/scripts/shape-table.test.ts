@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { cell, shapeTable } from '../../../scripts/docs/shape-table.ts';
-import { type ObjectShape, optional, required, type Shape, withDefault } from '../../../src/schema/shape.ts';
+import { type ObjectShape, optional, required, type Shape, withDefault } from '../../../src/primitives/schema/shape.ts';
 
 const object = (fields: ObjectShape['fields']): ObjectShape => ({ kind: 'object', fields });
 const rowsOf = (table: string): string[] => table.split('\n').slice(2);

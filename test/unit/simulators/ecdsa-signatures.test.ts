@@ -1,7 +1,7 @@
 /** Tests ECDSA over digests against node:crypto, which hashes the message itself. */
 import { createHash, createPrivateKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { contentOf, elementsOf } from '../../../src/encoding/der.ts';
+import { contentOf, elementsOf } from '../../../src/primitives/encoding/der.ts';
 import { type CurveName, isEcdsaSignature, signEcdsa } from '../../../src/simulators/ecdsa-signatures.ts';
 
 const MESSAGE = Buffer.from('a message');

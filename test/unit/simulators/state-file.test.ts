@@ -1,7 +1,8 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { ERROR_CODES } from '../../../src/errors/codes.ts';
+import { ERROR_CODES } from '../../../src/primitives/errors/codes.ts';
+import { openSqlite } from '../../../src/primitives/storage/sqlite.ts';
 import { openCluster } from '../../../src/simulators/cluster/open-cluster.ts';
 import { KeyStore } from '../../../src/simulators/kms/key-store.ts';
 import {
@@ -11,7 +12,6 @@ import {
   withStateErrors,
 } from '../../../src/simulators/state-file.ts';
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
-import { openSqlite } from '../../../src/storage/sqlite.ts';
 import { aModule } from '../../support/pkcs11/cryptoki-module.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 

@@ -22,15 +22,15 @@ describe('layers', () => {
   test.each([
     ['src/main.ts', 'main'],
     ['src/device/adapter.ts', 'adapter-port'],
-    ['src/session/project/registry.ts', 'adapter-registry'],
+    ['src/operations/project/registry.ts', 'adapter-registry'],
     ['src/adapters/pkcs11/host/host-main.ts', 'pkcs11'],
     ['src/adapters/cloudhsm/adapter.ts', 'adapter'],
     ['src/device/kit/find-keys.ts', 'kit'],
-    ['src/storage/lock.ts', 'storage'],
+    ['src/primitives/storage/lock.ts', 'storage'],
     ['src/simulators/state-file.ts', 'simulators'],
-    ['src/plan-model/model.ts', 'plan-model'],
+    ['src/records/plans/model.ts', 'plan-model'],
     ['src/plan/planner.ts', 'plan'],
-    ['src/journal/sqlite/journal-writer.ts', 'journal'],
+    ['src/records/journal/sqlite/journal-writer.ts', 'journal'],
     ['src/elsewhere/thing.ts', null],
     ['src/loose.ts', null],
     ['src/adapters/loose.ts', null],
@@ -45,7 +45,7 @@ describe('layers', () => {
         "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/project/registry.ts';\nimport '../errors/codes.ts';",
       'src/workflows/run.ts':
         "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
-      'src/session/project/registry.ts':
+      'src/operations/project/registry.ts':
         "import { one } from '../../adapters/one/adapter.ts';\nimport { two } from '../../adapters/luna-classic/adapter.ts';",
       'src/adapters/one/adapter.ts':
         "import { done } from '../../device/kit/action.ts';\nimport { own } from './own.ts';",
@@ -54,11 +54,11 @@ describe('layers', () => {
       'src/adapters/pkcs11/open.ts':
         "export * from '../../device/adapter.ts';\nimport '../../device/kit/action.ts';\nimport '../../storage/refused-pins.ts';",
       'src/device/kit/action.ts': "import type { Device } from '../adapter.ts';",
-      'src/storage/lock.ts': '',
-      'src/storage/refused-pins.ts': "import '../errors/codes.ts';",
+      'src/primitives/storage/lock.ts': '',
+      'src/primitives/storage/refused-pins.ts': "import '../errors/codes.ts';",
       'src/device/adapter.ts': '',
-      'src/journal/journal.ts': '',
-      'src/errors/codes.ts': '',
+      'src/records/journal/journal.ts': '',
+      'src/primitives/errors/codes.ts': '',
     });
     expect(checkLayers(tree)).toEqual([]);
   });
@@ -82,7 +82,7 @@ describe('layers', () => {
       'the engine into a store',
       'src/workflows/run.ts',
       '../journal/sqlite/sqlite-journal.ts',
-      'src/journal/sqlite/sqlite-journal.ts',
+      'src/records/journal/sqlite/sqlite-journal.ts',
       'workflows may not import journal',
     ],
     [
@@ -96,7 +96,7 @@ describe('layers', () => {
       'the engine into the registry',
       'src/workflows/run.ts',
       '../session/project/registry.ts',
-      'src/session/project/registry.ts',
+      'src/operations/project/registry.ts',
       'workflows may not import adapter-registry',
     ],
     [
@@ -143,7 +143,7 @@ describe('layers', () => {
     ],
     [
       'the registry into the inside of a simulator',
-      'src/session/project/registry.ts',
+      'src/operations/project/registry.ts',
       '../../simulators/one/faults.ts',
       'src/simulators/one/faults.ts',
       'by its driver.ts',
@@ -157,7 +157,7 @@ describe('layers', () => {
     ],
     [
       'storage into an adapter',
-      'src/storage/refused-pins.ts',
+      'src/primitives/storage/refused-pins.ts',
       '../adapters/one/profile.ts',
       'src/adapters/one/profile.ts',
       'storage may not import adapter',
@@ -178,16 +178,16 @@ describe('layers', () => {
     ],
     [
       'the registry into an inside',
-      'src/session/project/registry.ts',
+      'src/operations/project/registry.ts',
       '../../adapters/one/actions/wrap.ts',
       'src/adapters/one/actions/wrap.ts',
       'by its adapter.ts',
     ],
     [
       'errors into anything',
-      'src/errors/codes.ts',
+      'src/primitives/errors/codes.ts',
       '../keys/secret.ts',
-      'src/keys/secret.ts',
+      'src/primitives/keys/secret.ts',
       'errors may not import keys',
     ],
   ])('an import from %s is reported with the reason', (_name, importer, specifier, imported, expected) => {
@@ -291,7 +291,7 @@ describe('packages', () => {
     ['src/cli/run.ts', 'xstate/graph'],
     ['src/workflows/run.ts', 'commander'],
     ['src/adapters/pkcs11/device.ts', 'koffi'],
-    ['src/journal/run-store.ts', 'node:sqlite'],
+    ['src/records/journal/run-store.ts', 'node:sqlite'],
     ['src/plan/parse.ts', 'yaml'],
   ])('%s may not import %s', (path, name) => {
     expect(places(checkPackageHomes(files({ [path]: `import { x } from '${name}';` })))).toEqual([`${path}:1`]);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { KeyferryError } from '../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { verdictOf, verifyRun } from '../../../src/workflows/checks/verify-run.ts';
 import { fakeDevice } from '../../support/engine/fake-device.ts';
 import { anItem, collect } from '../../support/journal/journal-fixtures.ts';

@@ -19,7 +19,7 @@ if (process.argv[1]?.endsWith('call-main.js')) {
     };
   }
   if (existsSync('accident')) {
-    const { JournalWriter } = await import('../../../../dist/journal/sqlite/journal-writer.js');
+    const { JournalWriter } = await import('../../../../dist/records/journal/sqlite/journal-writer.js');
     const { append } = JournalWriter.prototype;
     let unwraps = 0;
     JournalWriter.prototype.append = function appendAndDisturb(entry) {

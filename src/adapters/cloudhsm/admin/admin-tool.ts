@@ -5,8 +5,8 @@
  */
 
 import type { X509Certificate } from 'node:crypto';
-import type { KeyClass, KeyRef, KeyType } from '../../../keys/key-record.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import type { KeyClass, KeyRef, KeyType } from '../../../primitives/keys/key-record.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 
 export type ToolRole = 'admin' | 'crypto-user';
 

@@ -7,7 +7,7 @@ import type { Finding, KeyDevice } from '../../../device/adapter.ts';
 import { ActingDevice } from '../../../device/kit/acting-device.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { methodsOf } from '../../../device/kit/device-methods.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { ADMIN_ACTIONS } from './actions/actions.ts';
 import type { Administration } from './administration.ts';
 import { KeyQuorums } from './key-quorums.ts';

@@ -6,10 +6,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../../device/kit/action.ts';
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
-import { inWords, type KeyRef, labelText } from '../../../keys/key-record.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { inWords, type KeyRef, labelText } from '../../../primitives/keys/key-record.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 import { SECOND_HSM_ADVICE } from '../profile.ts';
 import {
   type AdminTool,

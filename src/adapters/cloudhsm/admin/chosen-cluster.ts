@@ -9,7 +9,7 @@
  */
 import { realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { readRegularFile } from '../../../storage/read-file.ts';
+import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { type AdminTool, isFields } from './admin-tool.ts';
 
 /** Adds the id of the cluster to every command. */

@@ -3,9 +3,9 @@
  * values when it is created (AWS CloudHSM user guide, `quorum-auth-chsm-cli-service-names`), so one list of the keys
  * serves until a new key appears.
  */
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { type KeyRecord, labelHex } from '../../../keys/key-record.ts';
-import { HIDDEN } from '../../../keys/restrictions.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { type KeyRecord, labelHex } from '../../../primitives/keys/key-record.ts';
+import { HIDDEN } from '../../../primitives/keys/restrictions.ts';
 import type { ToolKey } from './admin-tool.ts';
 import { type Administration, idOf } from './administration.ts';
 

@@ -6,9 +6,9 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { type Arguments, block, note } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, labelHex } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, labelHex } from '../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import { sameUser, type ToolKey } from './admin-tool.ts';
 import { type Administration, idOf } from './administration.ts';
 

@@ -5,7 +5,7 @@
  */
 import { spawn } from 'node:child_process';
 import { asQuotaWait } from '../../../device/quota-waits.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 import {
   type AdminTool,
   DoubtedLogin,

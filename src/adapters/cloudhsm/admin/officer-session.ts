@@ -7,7 +7,7 @@
 import { resolve } from 'node:path';
 import type { ActionResult, Reconciliation } from '../../../device/adapter.ts';
 import { ABSENT, done } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { typed } from '../../pkcs11/runbook/typed-line.ts';
 import { isFields, sameUser, type ToolRole } from './admin-tool.ts';
 import type { Administration } from './administration.ts';

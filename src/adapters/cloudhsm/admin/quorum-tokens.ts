@@ -7,9 +7,9 @@
 import { createHash, createPublicKey, verify } from 'node:crypto';
 import { existsSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { bytesInFile } from '../../../encoding/text-form.ts';
-import { pemFrom, readRegularFile, textFrom } from '../../../storage/read-file.ts';
-import { writeWholeFile } from '../../../storage/write-file.ts';
+import { bytesInFile } from '../../../primitives/encoding/text-form.ts';
+import { pemFrom, readRegularFile, textFrom } from '../../../primitives/storage/read-file.ts';
+import { writeWholeFile } from '../../../primitives/storage/write-file.ts';
 import { isFields } from './admin-tool.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

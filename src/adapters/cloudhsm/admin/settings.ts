@@ -4,9 +4,9 @@
  */
 import { existsSync } from 'node:fs';
 import type { DeviceSettings, KeyDevice, OpenContext } from '../../../device/adapter.ts';
-import type { Secret } from '../../../keys/secret.ts';
-import { parseDuration } from '../../../schema/duration.ts';
-import { type Field, optional, program, withDefault } from '../../../schema/shape.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
+import { parseDuration } from '../../../primitives/schema/duration.ts';
+import { type Field, optional, program, withDefault } from '../../../primitives/schema/shape.ts';
 import { CLOUDHSM_PROFILE } from '../profile.ts';
 import { administeredDevice } from './administered-device.ts';
 import { Administration, type AdministrationOptions } from './administration.ts';

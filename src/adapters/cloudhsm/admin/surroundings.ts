@@ -1,8 +1,8 @@
 /** Reads the users of a cluster, its quorum values, and the owners of its keys, for rehearsals. Changes nothing. */
 
 import type { ClusterKeySurroundings, Surroundings } from '../../../device/twin.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { KEY_CLASSES, labelHex } from '../../../keys/key-record.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { KEY_CLASSES, labelHex } from '../../../primitives/keys/key-record.ts';
 import { quorumValue } from './actions/set-quorum-value.ts';
 import type { ToolKey } from './admin-tool.ts';
 import { type Administration, idOf } from './administration.ts';

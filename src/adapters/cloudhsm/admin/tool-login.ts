@@ -1,8 +1,8 @@
 /** Tries a login of cloudhsm-cli without locking the user, and tells a busy cluster from a wrong password. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Secret } from '../../../keys/secret.ts';
-import { RefusedPins } from '../../../storage/refused-pins.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
+import { RefusedPins } from '../../../primitives/storage/refused-pins.ts';
 import {
   type AdminTool,
   isBusy,

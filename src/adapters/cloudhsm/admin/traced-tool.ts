@@ -1,5 +1,5 @@
 /** Writes the commands of cloudhsm-cli to the trace. */
-import { lengthOf, publicFields, traced } from '../../../storage/trace.ts';
+import { lengthOf, publicFields, traced } from '../../../primitives/storage/trace.ts';
 import { type AdminTool, ToolFailure, ToolRefusal } from './admin-tool.ts';
 
 /** Options whose values name a user, a key or an attribute. */

@@ -13,8 +13,8 @@ import {
   type RunbookStep,
   words,
 } from '../../../device/runbook.ts';
-import { idleUses } from '../../../keys/idle-uses.ts';
-import { type AttributeName, attributeFromKebab, kebabName } from '../../../keys/key-record.ts';
+import { idleUses } from '../../../primitives/keys/idle-uses.ts';
+import { type AttributeName, attributeFromKebab, kebabName } from '../../../primitives/keys/key-record.ts';
 import {
   bringPublicKey,
   bringWrappedKey,

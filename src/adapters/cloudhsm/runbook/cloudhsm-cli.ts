@@ -19,7 +19,7 @@ import {
   ENCRYPTING,
   type KeyAttributes,
   kebabName,
-} from '../../../keys/key-record.ts';
+} from '../../../primitives/keys/key-record.ts';
 import { keyOf, numberOf, outputsOf, textOf } from '../../pkcs11/runbook/outputs.ts';
 import { isTypeable, isValue, nameInBlank, typed } from '../../pkcs11/runbook/typed-line.ts';
 

@@ -13,7 +13,7 @@ import {
   type RunbookStep,
   words,
 } from '../../../device/runbook.ts';
-import { type AttributeName, attributeFromKebab, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import { type AttributeName, attributeFromKebab, USAGE_ATTRIBUTES } from '../../../primitives/keys/key-record.ts';
 import { CKA_OF, CKO_OF } from '../../pkcs11/module/attribute-codec.ts';
 import {
   bringPublicKey,

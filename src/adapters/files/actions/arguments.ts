@@ -2,7 +2,7 @@
 
 import type { OutputSpec } from '../../../device/action-spec.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { optional, path, required } from '../../../schema/shape.ts';
+import { optional, path, required } from '../../../primitives/schema/shape.ts';
 
 export const artifact = (description: string) => ({ kind: 'opaque', type: 'artifact', description }) as const;
 export const text = (description: string): OutputSpec => ({ type: 'string', lifetime: 'permanent', description });

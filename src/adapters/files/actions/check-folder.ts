@@ -4,8 +4,8 @@ import { access, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, done } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
 import { canAccess } from '../paths.ts';
 import { sourceFiles } from '../source-files.ts';
 

@@ -7,9 +7,9 @@ import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
-import { object, path, required } from '../../../schema/shape.ts';
-import { syncToDisk } from '../../../storage/disk-sync.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
+import { object, path, required } from '../../../primitives/schema/shape.ts';
+import { syncToDisk } from '../../../primitives/storage/disk-sync.ts';
+import { statIfThere } from '../../../primitives/storage/read-file.ts';
 import { bringBack } from '../listed/later-migration.ts';
 import {
   isRewritten,

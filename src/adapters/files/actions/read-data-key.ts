@@ -3,8 +3,8 @@
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { DATA_KEY_ALGORITHMS } from '../../../formats/encrypted-data/data-key.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
+import { DATA_KEY_ALGORITHMS } from '../../../primitives/formats/encrypted-data/data-key.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
 import { dataKeyFindings, dataKeyOutputs } from '../data-key-source.ts';
 import { FORM_COLUMNS } from './arguments.ts';
 

@@ -2,12 +2,12 @@
 import { constants } from 'node:fs';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, done } from '../../../device/kit/action.ts';
-import { bytesInFile } from '../../../encoding/text-form.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { spkiFromPem } from '../../../keys/public-key.ts';
-import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
-import { pemFrom, readRegularFile, systemReason } from '../../../storage/read-file.ts';
+import { bytesInFile } from '../../../primitives/encoding/text-form.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { spkiFromPem } from '../../../primitives/keys/public-key.ts';
+import { WRAP_MECHANISMS } from '../../../primitives/keys/wrap-mechanism.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
+import { pemFrom, readRegularFile, systemReason } from '../../../primitives/storage/read-file.ts';
 import { LARGEST_ARTIFACT_BYTES, readBytes } from '../artifact.ts';
 import { failure } from '../key-file.ts';
 import { canAccess } from '../paths.ts';

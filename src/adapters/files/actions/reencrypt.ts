@@ -6,10 +6,10 @@
 
 import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
+import { statIfThere } from '../../../primitives/storage/read-file.ts';
 import { oneByOne } from '../encrypted-content.ts';
 import { reencrypt } from '../reencryption.ts';
 import { newCipher, reencryptionFindings } from '../result-findings.ts';

@@ -1,7 +1,7 @@
 /** rewrap-in-clear re-encrypts the data key of a file in memory, for devices that cannot unwrap and wrap it. */
 
 import { fileAction } from '../../../device/built-in/connection.ts';
-import { object, optional, required } from '../../../schema/shape.ts';
+import { object, optional, required } from '../../../primitives/schema/shape.ts';
 import { dataKeyResultFindings } from '../data-key-findings.ts';
 import { rewrapInClear } from '../data-keys.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';

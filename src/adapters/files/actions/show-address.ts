@@ -6,10 +6,10 @@
 import { boundDevice, fileAction } from '../../../device/built-in/connection.ts';
 import { done } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { addressFingerprint } from '../../../keys/address-fingerprint.ts';
-import { isPublicKey, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { addressFingerprint } from '../../../primitives/keys/address-fingerprint.ts';
+import { isPublicKey, spkiFromPem, spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { text } from './arguments.ts';
 
 export const showAddress = fileAction({

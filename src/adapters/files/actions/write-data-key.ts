@@ -2,7 +2,7 @@
 
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
 import { dataKeyResultFindings } from '../data-key-findings.ts';
 import { writeDataKey } from '../data-keys.ts';
 import { forecastResult, RESULT, reconcileResult, resultFor } from '../results.ts';

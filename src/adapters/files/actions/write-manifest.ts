@@ -6,7 +6,7 @@
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { ABSENT, block, done } from '../../../device/kit/action.ts';
 import { changes, REWRITTEN } from '../../../device/kit/predictions.ts';
-import { object, path, required } from '../../../schema/shape.ts';
+import { object, path, required } from '../../../primitives/schema/shape.ts';
 import { doubtAbout, readWithVersions } from '../new-manifest/reading.ts';
 import { FOREIGN, ManifestUpdate, obstacleIn } from '../new-manifest/update.ts';
 import { folderFindings } from '../paths.ts';

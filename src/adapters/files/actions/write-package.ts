@@ -7,7 +7,7 @@ import { block, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import { creates } from '../../../device/kit/predictions.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import {
   CLOUD_SERVICES,
   type CloudServiceName,
@@ -18,12 +18,12 @@ import {
   packageNote,
   packageProblem,
   usageNote,
-} from '../../../formats/cloud-packages/cloud-package.ts';
-import { RAW_AES_MODES, SIGNATURE_PADDINGS } from '../../../formats/cloud-packages/cloud-service.ts';
-import { WRAP_MECHANISMS } from '../../../keys/wrap-mechanism.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, object, optional, path, required } from '../../../schema/shape.ts';
-import { pemFrom, readRegularFile } from '../../../storage/read-file.ts';
+} from '../../../primitives/formats/cloud-packages/cloud-package.ts';
+import { RAW_AES_MODES, SIGNATURE_PADDINGS } from '../../../primitives/formats/cloud-packages/cloud-service.ts';
+import { WRAP_MECHANISMS } from '../../../primitives/keys/wrap-mechanism.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { type ArgsOf, object, optional, path, required } from '../../../primitives/schema/shape.ts';
+import { pemFrom, readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { type FileContent, forecastOf, readBytes, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
 import { exists } from '../key-file.ts';
 import { canAccess, folderFindings } from '../paths.ts';

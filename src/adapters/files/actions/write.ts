@@ -3,8 +3,8 @@
 import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { changes, creates, REWRITTEN } from '../../../device/kit/predictions.ts';
-import { object, optional, path, required } from '../../../schema/shape.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
+import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
+import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
 import { exists } from '../key-file.ts';
 import { folderFindings } from '../paths.ts';

@@ -13,9 +13,9 @@ import {
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
 import type { OpenDevices, StateQuestion } from '../../../device/built-in/file-states.ts';
-import { isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
-import type { Locator } from '../../../keys/key-record.ts';
-import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
+import { isEnvelopedData } from '../../../primitives/formats/encrypted-data/cms-recipient.ts';
+import type { Locator } from '../../../primitives/keys/key-record.ts';
+import { readRegularFile, statIfThere } from '../../../primitives/storage/read-file.ts';
 import { fitsBothAlphabets, peekDataKey } from '../alphabets.ts';
 import { isRewritten, originalPath, playbookFor, recordPath, resultPath, rowDigestOf } from './reencrypted-file.ts';
 import { hasDigest, isCertain, isOldKeySame, tryKey, tryKeys } from './result-proof.ts';

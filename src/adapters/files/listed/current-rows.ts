@@ -14,11 +14,11 @@ import {
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
 import { giveWay } from '../../../device/in-parallel.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { hasName } from '../../../keys/key-name.ts';
-import { labelText } from '../../../keys/key-record.ts';
-import { FileNames, listedPath } from '../../../storage/file-names.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { hasName } from '../../../primitives/keys/key-name.ts';
+import { labelText } from '../../../primitives/keys/key-record.ts';
+import { FileNames, listedPath } from '../../../primitives/storage/file-names.ts';
+import { statIfThere } from '../../../primitives/storage/read-file.ts';
 import type { Manifest } from '../manifest.ts';
 import type { CorrectedRow } from '../new-manifest/kept-versions.ts';
 import { fileFailure } from '../reencryption.ts';

@@ -1,12 +1,12 @@
 /** Tells the gate what a device must be able to do in order to read a listed file. */
 import type { FileForm } from '../../../device/built-in/described-files.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { cmsRecipients, isEnvelopedData } from '../../../formats/encrypted-data/cms-recipient.ts';
-import { DATA_CIPHERS } from '../../../formats/encrypted-data/data-cipher.ts';
-import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
-import { HEAD_BYTES, MAX_KEY_BYTES } from '../../../formats/encrypted-data/data-key-file.ts';
-import type { Locator } from '../../../keys/key-record.ts';
-import { readRegularFile, statIfThere, unreadableFile } from '../../../storage/read-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { cmsRecipients, isEnvelopedData } from '../../../primitives/formats/encrypted-data/cms-recipient.ts';
+import { DATA_CIPHERS } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../../primitives/formats/encrypted-data/data-key.ts';
+import { HEAD_BYTES, MAX_KEY_BYTES } from '../../../primitives/formats/encrypted-data/data-key-file.ts';
+import type { Locator } from '../../../primitives/keys/key-record.ts';
+import { readRegularFile, statIfThere, unreadableFile } from '../../../primitives/storage/read-file.ts';
 
 export async function formOf(
   path: string,

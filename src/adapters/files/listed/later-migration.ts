@@ -10,9 +10,9 @@ import { dirname } from 'node:path';
 import type { FileServices } from '../../../device/built-in/connection.ts';
 import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import type { OpenDevices } from '../../../device/built-in/file-states.ts';
-import type { KeyRef, Locator } from '../../../keys/key-record.ts';
-import { syncToDisk } from '../../../storage/disk-sync.ts';
-import { statIfThere } from '../../../storage/read-file.ts';
+import type { KeyRef, Locator } from '../../../primitives/keys/key-record.ts';
+import { syncToDisk } from '../../../primitives/storage/disk-sync.ts';
+import { statIfThere } from '../../../primitives/storage/read-file.ts';
 import { isFile } from './found-file.ts';
 import {
   isRewritten,

@@ -1,11 +1,11 @@
 /** Finds the rows of a manifest by the names of their keys, and by their files. */
 import type { ListedRow, ManifestEntry, ManifestRows } from '../../../device/built-in/file-states.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { reasonIn } from '../../../errors/problems.ts';
-import { sharedText } from '../../../keys/compact-record.ts';
-import { formsOfName } from '../../../keys/key-name.ts';
-import { addTo } from '../../../lists-by-key.ts';
-import { FileNames, listedPath } from '../../../storage/file-names.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { reasonIn } from '../../../primitives/errors/problems.ts';
+import { sharedText } from '../../../primitives/keys/compact-record.ts';
+import { formsOfName } from '../../../primitives/keys/key-name.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
+import { FileNames, listedPath } from '../../../primitives/storage/file-names.ts';
 import { readManifest } from '../manifest.ts';
 
 export class ManifestIndex implements ManifestRows {

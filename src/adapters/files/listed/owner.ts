@@ -15,8 +15,8 @@ import type {
   OpenDevices,
   StateQuestion,
 } from '../../../device/built-in/file-states.ts';
-import type { Locator } from '../../../keys/key-record.ts';
-import { FileNames } from '../../../storage/file-names.ts';
+import type { Locator } from '../../../primitives/keys/key-record.ts';
+import { FileNames } from '../../../primitives/storage/file-names.ts';
 import { KeptRows } from '../new-manifest/late-writes.ts';
 import { manifestFiles } from '../source-files.ts';
 import { objectionTo } from './corrected-row.ts';

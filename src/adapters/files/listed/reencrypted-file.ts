@@ -20,9 +20,9 @@ import {
   type ReencryptionState,
   withPresentNames,
 } from '../../../device/built-in/file-record.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { statIfThere, textIfThere } from '../../../storage/read-file.ts';
-import { writeWholeFile } from '../../../storage/write-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { statIfThere, textIfThere } from '../../../primitives/storage/read-file.ts';
+import { writeWholeFile } from '../../../primitives/storage/write-file.ts';
 import { failure } from '../key-file.ts';
 import { type Comparison, FoundFile } from './found-file.ts';
 

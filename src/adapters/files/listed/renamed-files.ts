@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs';
 import { type Encryption, isNameOf } from '../../../device/built-in/file-record.ts';
 import type { Cells, FileHistory, PlacedResult } from '../../../device/built-in/file-states.ts';
-import { orNull } from '../../../errors/or-error.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { orNull } from '../../../primitives/errors/or-error.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import { FoundFile } from './found-file.ts';
 import { readRecord } from './reencrypted-file.ts';
 

@@ -15,19 +15,19 @@ import {
 } from '../../../device/built-in/file-record.ts';
 import type { OpenDevices } from '../../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../../device/built-in/files-adapter.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
-import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
-import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../../formats/encrypted-data/data-key-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
+import { dataKeyAlgorithm } from '../../../primitives/formats/encrypted-data/data-key.ts';
+import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../../primitives/formats/encrypted-data/data-key-file.ts';
 import {
   FINGERPRINT_METHODS,
   type Fingerprint,
   type FingerprintMethod,
   sameFingerprint,
-} from '../../../keys/fingerprint.ts';
-import { type KeyRef, type Locator, labelText, locatorName } from '../../../keys/key-record.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { readRegularFile, statIfThere } from '../../../storage/read-file.ts';
+} from '../../../primitives/keys/fingerprint.ts';
+import { type KeyRef, type Locator, labelText, locatorName } from '../../../primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { readRegularFile, statIfThere } from '../../../primitives/storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne, openFileOf } from '../encrypted-content.ts';
 import { isFile } from './found-file.ts';
 import { originalPath, readListedFile, resultPath } from './reencrypted-file.ts';

@@ -5,7 +5,7 @@
 
 import { type Encryption, isNameOf, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
 import type { Cells, FileHistory, ListedRow, StateQuestion } from '../../../device/built-in/file-states.ts';
-import { dataKeyAlgorithm } from '../../../formats/encrypted-data/data-key.ts';
+import { dataKeyAlgorithm } from '../../../primitives/formats/encrypted-data/data-key.ts';
 import { formOf } from './file-form.ts';
 import { FoundFile } from './found-file.ts';
 import { hasRowOfVanishedFile, isResultOfOtherPath } from './renamed-files.ts';

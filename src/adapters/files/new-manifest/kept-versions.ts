@@ -11,8 +11,8 @@
 import { linkSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { syncFolder, syncToDisk } from '../../../storage/disk-sync.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
+import { syncFolder, syncToDisk } from '../../../primitives/storage/disk-sync.ts';
+import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import {
   isNoSuchFile,
   removeFile,
@@ -21,7 +21,7 @@ import {
   unfinishedName,
   type WriteOptions,
   writeWholeFile,
-} from '../../../storage/write-file.ts';
+} from '../../../primitives/storage/write-file.ts';
 import { copyRightsAt } from '../access-rights.ts';
 import { MAX_MANIFEST_BYTES } from '../manifest.ts';
 import { type AtomicRename, atomicRename, writersOf } from './system-calls.ts';

@@ -1,9 +1,9 @@
 /** Tells the owner of the listed files what the kept versions of a manifest hold. */
 import type { LateWrites, ListedRow } from '../../../device/built-in/file-states.ts';
-import { quotedPath } from '../../../encoding/shell-word.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { reasonIn } from '../../../errors/problems.ts';
-import { systemReason } from '../../../storage/read-file.ts';
+import { quotedPath } from '../../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { reasonIn } from '../../../primitives/errors/problems.ts';
+import { systemReason } from '../../../primitives/storage/read-file.ts';
 import { versionOf } from '../listed/found-file.ts';
 import { filesOfVersion, keptFolder, keptPaths } from './kept-versions.ts';
 import { doubtAbout, type ManifestReading, readWithVersions } from './reading.ts';

@@ -5,10 +5,10 @@
 
 import type { ManifestRow } from '../../../device/built-in/described-files.ts';
 import type { Cells } from '../../../device/built-in/file-states.ts';
-import { quotedPath } from '../../../encoding/shell-word.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { FileNames, listedPath } from '../../../storage/file-names.ts';
-import { systemReason, unreadableFile } from '../../../storage/read-file.ts';
+import { quotedPath } from '../../../primitives/encoding/shell-word.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { FileNames, listedPath } from '../../../primitives/storage/file-names.ts';
+import { systemReason, unreadableFile } from '../../../primitives/storage/read-file.ts';
 import { FoundFile } from '../listed/found-file.ts';
 import { type Manifest, manifestFrom } from '../manifest.ts';
 import { bytesIfThere, type CorrectedRow, type KeptVersion, keptFolder, keptVersions } from './kept-versions.ts';

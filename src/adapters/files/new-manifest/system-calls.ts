@@ -2,8 +2,8 @@
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
-import { isLocalDisk } from '../../../storage/local-disk.ts';
-import { openRegularFile } from '../../../storage/read-file.ts';
+import { isLocalDisk } from '../../../primitives/storage/local-disk.ts';
+import { openRegularFile } from '../../../primitives/storage/read-file.ts';
 import { type Libc, loadLibc } from '../libc.ts';
 
 /** From linux/fcntl.h and linux/fs.h. */

@@ -4,9 +4,9 @@
  */
 
 import { optionalKey } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Shape } from '../../../schema/shape.ts';
-import { optional } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Shape } from '../../../primitives/schema/shape.ts';
+import { optional } from '../../../primitives/schema/shape.ts';
 
 export const aliasShape = {
   kind: 'string',

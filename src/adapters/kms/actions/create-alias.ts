@@ -4,8 +4,8 @@ import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, routineNote } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { creates } from '../../../device/kit/predictions.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, required } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import {
   aliasInPlace,
   aliasTarget,

@@ -8,9 +8,9 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionResult, Finding, Violation } from '../../../device/adapter.ts';
 import { applied, block, done, note, routineNote } from '../../../device/kit/action.ts';
 import { creates } from '../../../device/kit/predictions.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Difference } from '../../../keys/differences.ts';
-import { labelHex } from '../../../keys/key-record.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Difference } from '../../../primitives/keys/differences.ts';
+import { labelHex } from '../../../primitives/keys/key-record.ts';
 import { aliasTarget, CUT_OVER, createAlias, cutOverOf, newAliasProblems } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import {

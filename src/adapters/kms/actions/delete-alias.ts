@@ -3,7 +3,7 @@
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { optionalKey } from '../../../device/kit/arguments.ts';
 import { destroys } from '../../../device/kit/predictions.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { aliasTarget, findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
 import { isNamed } from '../errors.ts';

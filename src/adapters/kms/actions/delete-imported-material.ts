@@ -6,7 +6,7 @@
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
-import { object } from '../../../schema/shape.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { describeKey, inWords } from '../locate.ts';
 import { deleteMaterial } from '../materials.ts';

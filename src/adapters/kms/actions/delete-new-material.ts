@@ -5,8 +5,8 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, required } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { isPendingDeletion } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';

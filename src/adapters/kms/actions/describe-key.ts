@@ -3,7 +3,7 @@
 import type { OutputSpec } from '../../../device/action-spec.ts';
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { object } from '../../../schema/shape.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { currentExpiry } from '../expiry.ts';
 import { describeKey } from '../locate.ts';

@@ -2,7 +2,7 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { object } from '../../../schema/shape.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { inWords, keyIdOf } from '../locate.ts';
 

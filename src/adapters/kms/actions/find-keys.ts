@@ -1,8 +1,8 @@
 /** find-keys: finds the customer managed keys of the account and region, also by alias. */
 
 import { findKeysBy } from '../../../device/kit/find-keys.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { aliasTarget } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { recordOf } from '../key-model.ts';

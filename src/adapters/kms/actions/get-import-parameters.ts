@@ -6,11 +6,17 @@
 
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { ImportParameters } from '../../../keys/import-parameters.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { modulusBits, type PublicKey, pemFromSpki, rsaFromSpki, spkiSha256 } from '../../../keys/public-key.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { ImportParameters } from '../../../primitives/keys/import-parameters.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import {
+  modulusBits,
+  type PublicKey,
+  pemFromSpki,
+  rsaFromSpki,
+  spkiSha256,
+} from '../../../primitives/keys/public-key.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isHmacSource } from '../hmac-keys.ts';
 import { EARLY } from '../import-call.ts';

@@ -2,8 +2,8 @@
 
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { pemFromSpki, spkiSha256 } from '../../../keys/public-key.ts';
-import { object } from '../../../schema/shape.ts';
+import { pemFromSpki, spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { publicKeyOf } from '../fingerprints.ts';
 import { inWords, keyIdOf } from '../locate.ts';

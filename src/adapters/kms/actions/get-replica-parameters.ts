@@ -5,10 +5,10 @@
 
 import { blocks, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { ImportParameters } from '../../../keys/import-parameters.ts';
-import { placeValues } from '../../../keys/place-values.ts';
-import { type PublicKey, pemFromSpki } from '../../../keys/public-key.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import type { ImportParameters } from '../../../primitives/keys/import-parameters.ts';
+import { placeValues } from '../../../primitives/keys/place-values.ts';
+import { type PublicKey, pemFromSpki } from '../../../primitives/keys/public-key.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { describeKey } from '../locate.ts';
 import { materialIdOf } from '../materials.ts';

@@ -5,10 +5,10 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { isImportParameters } from '../../../keys/import-parameters.ts';
-import { isForPlaces } from '../../../keys/place-values.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
+import { isForPlaces } from '../../../primitives/keys/place-values.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { refuseDisabled } from '../disabled-keys.ts';
 import { expiresOn, parseExpiry } from '../expiry.ts';

@@ -8,11 +8,11 @@ import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } fro
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
-import { afterChange } from '../../../errors/keyferry-error.ts';
-import { isImportParameters } from '../../../keys/import-parameters.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import { afterChange } from '../../../primitives/errors/keyferry-error.ts';
+import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { disabledFindings, refuseDisabled } from '../disabled-keys.ts';
 import { isDenied, isNamed } from '../errors.ts';

@@ -6,10 +6,10 @@
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { isImportParameters } from '../../../keys/import-parameters.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { object } from '../../../schema/shape.ts';
+import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { expiresOn, expiryInWords, parseExpiry } from '../expiry.ts';

@@ -9,9 +9,9 @@ import { ABSENT, ambiguous, applied, block, done, markerOf, note, routineNote } 
 import { key, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { sameFingerprint } from '../../../keys/fingerprint.ts';
-import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { type LastingArgsOf, object, optional, required } from '../../../primitives/schema/shape.ts';
 import {
   aliasInPlace,
   aliasTarget,

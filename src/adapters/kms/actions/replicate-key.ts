@@ -18,8 +18,8 @@ import {
 } from '../../../device/kit/action.ts';
 import { optionalKey } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
-import { type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
+import { type KeyRef, labelText } from '../../../primitives/keys/key-record.ts';
+import { type LastingArgsOf, object, optional } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { type PolicyRequest, policyOf, RIGHTS_FIELDS } from '../creation.ts';
 import { isNamed } from '../errors.ts';

@@ -1,8 +1,8 @@
 /** require-not-disabled: lets a playbook skip a disabled KMS key. A key without material passes. */
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { disabledInWords, isDisabled } from '../disabled-keys.ts';
 import { describeKey } from '../locate.ts';

@@ -1,7 +1,7 @@
 /** require-successor: finds the enabled KMS key that runs have made the copy or successor of an old key. */
 import { inParallel } from '../../../device/in-parallel.ts';
 import { successorAction } from '../../../device/kit/require-successor.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { earlierCopies, earlierSuccessors } from '../earlier-copies.ts';
 import { labelOf } from '../key-model.ts';

@@ -4,7 +4,7 @@
  */
 
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { aliasTarget, awaitTarget, findTarget } from '../aliases.ts';
 import { kmsAction } from '../connection.ts';
 

@@ -6,9 +6,9 @@
 import type { ActionResult } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { afterChange, KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { afterChange, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';

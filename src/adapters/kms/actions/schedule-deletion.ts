@@ -8,8 +8,8 @@
 
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { object, optional, withDefault } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { object, optional, withDefault } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { markGivenUp } from '../earlier-copies.ts';
 import { isDenied, isNamed } from '../errors.ts';

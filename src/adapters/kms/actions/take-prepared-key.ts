@@ -5,8 +5,8 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding, Forecast } from '../../../device/adapter.ts';
 import { block, blocksOnError, note } from '../../../device/kit/action.ts';
-import type { Difference } from '../../../keys/differences.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import type { Difference } from '../../../primitives/keys/differences.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { creationProblems, readCreation } from '../creation.ts';
 import { earlierCopies } from '../earlier-copies.ts';

@@ -17,11 +17,11 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { afterChange } from '../../../errors/keyferry-error.ts';
-import { hasHmacType } from '../../../keys/allowed-losses.ts';
-import { type KeyRef, labelText, renamed } from '../../../keys/key-record.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
-import { object } from '../../../schema/shape.ts';
+import { afterChange } from '../../../primitives/errors/keyferry-error.ts';
+import { hasHmacType } from '../../../primitives/keys/allowed-losses.ts';
+import { type KeyRef, labelText, renamed } from '../../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { closedKeyNotes, differenceNotes, keyOfLostCall, previewNewKeys, sendCreateKey } from '../actions/new-key.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import {

@@ -5,9 +5,9 @@
  */
 
 import type { Described } from '../../../device/kit/successors/kinds.ts';
-import { type Difference, keyDifference, OWN_FORMAT } from '../../../keys/differences.ts';
-import { neededUses } from '../../../keys/idle-uses.ts';
-import { type KeyRef, type Usage, usesIn } from '../../../keys/key-record.ts';
+import { type Difference, keyDifference, OWN_FORMAT } from '../../../primitives/keys/differences.ts';
+import { neededUses } from '../../../primitives/keys/idle-uses.ts';
+import { type KeyRef, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { hmacSpecOfSuccessor } from '../hmac-keys.ts';
 import { isInChina } from '../identity.ts';
 import { attributesOf, type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel } from '../key-model.ts';

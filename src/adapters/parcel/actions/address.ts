@@ -2,10 +2,10 @@
 
 import type { Outputs } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
-import { type Keeper, keeperOf, readFingerprint } from '../../../keys/address-fingerprint.ts';
-import { pemFromSpki } from '../../../keys/public-key.ts';
-import { object, required } from '../../../schema/shape.ts';
-import { isWritable } from '../../../storage/write-file.ts';
+import { type Keeper, keeperOf, readFingerprint } from '../../../primitives/keys/address-fingerprint.ts';
+import { pemFromSpki } from '../../../primitives/keys/public-key.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
+import { isWritable } from '../../../primitives/storage/write-file.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';
 

@@ -9,8 +9,8 @@ import { ABSENT, applied, block, done, note } from '../../../device/kit/action.t
 import { optionalArtifact } from '../../../device/kit/arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
 import type { Examination } from '../../../device/receipts.ts';
-import { isPublicKey, spkiFromPem } from '../../../keys/public-key.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import { isPublicKey, spkiFromPem } from '../../../primitives/keys/public-key.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { KEY_FILE, namesIn } from '../contents.ts';
 import type { Parcel } from '../parcel.ts';
 import { writeDenial } from '../receipts.ts';

@@ -6,12 +6,12 @@
 import type { Outputs } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
-import { sameFingerprint } from '../../../keys/fingerprint.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { isObjectContent, sealContent } from '../../../keys/other-object.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
-import { traitsText } from '../../../keys/traits.ts';
-import { object } from '../../../schema/shape.ts';
+import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isObjectContent, sealContent } from '../../../primitives/keys/other-object.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { traitsText } from '../../../primitives/keys/traits.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import type { Packed } from '../key-index.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

@@ -7,15 +7,21 @@
 import { ABSENT, applied, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, optionalArtifact } from '../../../device/kit/arguments.ts';
 import { creates } from '../../../device/kit/predictions.ts';
-import { type Certificate, isCertificates } from '../../../formats/certificates/certificates.ts';
-import { sameFingerprint } from '../../../keys/fingerprint.ts';
-import { ATTRIBUTE_NAMES, type AttributeName, type KeyRef, kebabName, labelText } from '../../../keys/key-record.ts';
-import { isPublicKey, spkiSha256 } from '../../../keys/public-key.ts';
-import { RESTRICTION_NAMES } from '../../../keys/restrictions.ts';
-import { sealFingerprint } from '../../../keys/sealed-fingerprint.ts';
-import { traitsText } from '../../../keys/traits.ts';
-import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, object } from '../../../schema/shape.ts';
+import { type Certificate, isCertificates } from '../../../primitives/formats/certificates/certificates.ts';
+import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
+import {
+  ATTRIBUTE_NAMES,
+  type AttributeName,
+  type KeyRef,
+  kebabName,
+  labelText,
+} from '../../../primitives/keys/key-record.ts';
+import { isPublicKey, spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { RESTRICTION_NAMES } from '../../../primitives/keys/restrictions.ts';
+import { sealFingerprint } from '../../../primitives/keys/sealed-fingerprint.ts';
+import { traitsText } from '../../../primitives/keys/traits.ts';
+import { isWrappedKey, type WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { type ArgsOf, object } from '../../../primitives/schema/shape.ts';
 import { isGuessable, type PackedKey } from '../key-file.ts';
 import type { Packed } from '../key-index.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';

@@ -6,11 +6,11 @@
 import type { Outputs } from '../../../device/adapter.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Certificates } from '../../../formats/certificates/certificates.ts';
-import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
-import type { SealedFingerprint } from '../../../keys/sealed-fingerprint.ts';
-import { object } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Certificates } from '../../../primitives/formats/certificates/certificates.ts';
+import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
+import type { SealedFingerprint } from '../../../primitives/keys/sealed-fingerprint.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import type { PackedKey } from '../key-file.ts';
 import type { Parcel } from '../parcel.ts';
 import { parcelAction } from './parcel-action.ts';

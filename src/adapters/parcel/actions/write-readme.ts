@@ -2,7 +2,7 @@
 
 import { ABSENT, done } from '../../../device/kit/action.ts';
 import { changes, REWRITTEN } from '../../../device/kit/predictions.ts';
-import { object, withDefault } from '../../../schema/shape.ts';
+import { object, withDefault } from '../../../primitives/schema/shape.ts';
 import { textAsWritten } from '../carried-files.ts';
 import { KEY_FILE, withPauses } from '../contents.ts';
 import { mechanismOf, type PackingMechanism } from '../p11wrap-form.ts';

@@ -7,7 +7,7 @@
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
-import type { KeyClass, KeyRef } from '../../../keys/key-record.ts';
+import type { KeyClass, KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   isInheritable,
@@ -15,9 +15,9 @@ import {
   type RestrictionName,
   type Restrictions,
   withoutRestrictions,
-} from '../../../keys/restrictions.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { optional } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/restrictions.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { optional } from '../../../primitives/schema/shape.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { restrictionAttributes } from '../objects/restrictions.ts';
 import { isLost, type KeyKind } from '../probes/restriction-probe.ts';

@@ -5,10 +5,20 @@
 
 import type { Finding, Mark } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { type Difference, keyDifference, unavoidableDifferences, whyNeverCopied } from '../../../keys/differences.ts';
-import { type KeyAttributes, type KeyRecord, type KeyRef, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
-import type { TraitName, Traits } from '../../../keys/traits.ts';
-import { optional } from '../../../schema/shape.ts';
+import {
+  type Difference,
+  keyDifference,
+  unavoidableDifferences,
+  whyNeverCopied,
+} from '../../../primitives/keys/differences.ts';
+import {
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyRef,
+  USAGE_ATTRIBUTES,
+} from '../../../primitives/keys/key-record.ts';
+import type { TraitName, Traits } from '../../../primitives/keys/traits.ts';
+import { optional } from '../../../primitives/schema/shape.ts';
 import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
 import type { Attribute } from '../module/cryptoki.ts';
 import { idleDifferences } from '../probes/key-limits.ts';

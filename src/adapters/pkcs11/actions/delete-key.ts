@@ -6,8 +6,8 @@
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import { inWords } from '../../../keys/key-record.ts';
-import { object } from '../../../schema/shape.ts';
+import { inWords } from '../../../primitives/keys/key-record.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { findByName, isNamesake, locate, lookRepeatedly, withFingerprint } from '../objects/locate.ts';
 import { pkcs11Action } from '../token.ts';
 

@@ -6,9 +6,9 @@
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import { blocks, done, note } from '../../../device/kit/action.ts';
 import { asObject, key } from '../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { type ObjectContent, objectInWords } from '../../../keys/other-object.ts';
-import { object } from '../../../schema/shape.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { type ObjectContent, objectInWords } from '../../../primitives/keys/other-object.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { spkiOfCertificate } from '../objects/certificates.ts';
 import { trustFindings } from '../objects/nss-trust.ts';
 import { hasContent, locateObject, whyUncopyable } from '../objects/object-store.ts';

@@ -6,8 +6,8 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { exportPublicKeyBy, publicKeyOutputs, type ShownKey } from '../../../device/kit/export-public-key.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { inWords, type KeyRef, locatorName } from '../../../keys/key-record.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { inWords, type KeyRef, locatorName } from '../../../primitives/keys/key-record.ts';
 import { locate } from '../objects/locate.ts';
 import { publicHalfOf, spkiOf } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';

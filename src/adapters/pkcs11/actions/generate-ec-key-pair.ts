@@ -1,8 +1,8 @@
 /** generate-ec-key-pair generates a key pair on a named curve, for signing. */
 
 import { extractablePair, id, label } from '../../../device/kit/arguments.ts';
-import { CURVES } from '../../../keys/key-record.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { CURVES } from '../../../primitives/keys/key-record.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { ecKind, keyPairAction } from './key-pair.ts';
 
 export const generateEcKeyPair = keyPairAction({

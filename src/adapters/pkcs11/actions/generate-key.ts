@@ -6,7 +6,7 @@ import { attributes, extractable, id, label } from '../../../device/kit/argument
 import { planArguments } from '../../../device/kit/check-arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
 import { EXPORTABLE_KEYS_HINT, isNShield } from '../../../device/nshield.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import {
   type KeyAttributes,
   type KeyType,
@@ -14,9 +14,9 @@ import {
   labelHex,
   labelText,
   USAGE_ATTRIBUTES,
-} from '../../../keys/key-record.ts';
-import { SECRET_BYTES } from '../../../keys/key-types.ts';
-import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { SECRET_BYTES } from '../../../primitives/keys/key-types.ts';
+import { type LastingArgsOf, object, optional, required } from '../../../primitives/schema/shape.ts';
 import { KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';

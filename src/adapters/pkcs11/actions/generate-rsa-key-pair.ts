@@ -1,7 +1,7 @@
 /** generate-rsa-key-pair generates an RSA key pair for wrapping or for signing. */
 
 import { extractablePair, id, label } from '../../../device/kit/arguments.ts';
-import { object, optional, required, withDefault } from '../../../schema/shape.ts';
+import { object, optional, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { keyPairAction, rsaKind } from './key-pair.ts';
 
 export const generateRsaKeyPair = keyPairAction({

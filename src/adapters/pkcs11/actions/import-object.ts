@@ -7,8 +7,8 @@ import type { Outputs, Violation } from '../../../device/adapter.ts';
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
-import { ecFromSpki } from '../../../keys/curve.ts';
-import type { KeyRef, Locator } from '../../../keys/key-record.ts';
+import { ecFromSpki } from '../../../primitives/keys/curve.ts';
+import type { KeyRef, Locator } from '../../../primitives/keys/key-record.ts';
 import {
   contentFingerprint,
   isObjectContent,
@@ -16,8 +16,8 @@ import {
   type ObjectName,
   objectInWords,
   sha256Hex,
-} from '../../../keys/other-object.ts';
-import { object } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/other-object.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { boolAttribute, bytesOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import { arrivingCertificate, expireCertificates } from '../objects/certificates.ts';

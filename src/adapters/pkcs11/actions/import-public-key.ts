@@ -7,9 +7,15 @@ import type { Violation } from '../../../device/adapter.ts';
 import { allOf } from '../../../device/in-parallel.ts';
 import { done } from '../../../device/kit/action.ts';
 import { artifact, id, label, permanent } from '../../../device/kit/arguments.ts';
-import { labelHex } from '../../../keys/key-record.ts';
-import { isPublicKey, type PublicKey, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../../keys/public-key.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { labelHex } from '../../../primitives/keys/key-record.ts';
+import {
+  isPublicKey,
+  type PublicKey,
+  rsaFromSpki,
+  spkiFromPem,
+  spkiSha256,
+} from '../../../primitives/keys/public-key.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { pkcs11Creation } from '../objects/creation.ts';
 import { publicNumbers, spkiAt } from '../objects/public-half.ts';
 import { differences, makeWith, type Template, templateOf } from '../objects/template.ts';

@@ -9,9 +9,9 @@ import { allOf } from '../../../device/in-parallel.ts';
 import { type Action, block, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { BACKUP_MARK } from '../../../keys/backup-mark.ts';
-import { parametersOf } from '../../../keys/curve.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { BACKUP_MARK } from '../../../primitives/keys/backup-mark.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
 import {
   type AttributeName,
   type Curve,
@@ -19,10 +19,10 @@ import {
   type KeyType,
   labelHex,
   labelText,
-} from '../../../keys/key-record.ts';
-import { CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
-import type { LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS, kindOnCurve } from '../../../primitives/keys/key-types.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import type { LastingArgsOf, ObjectShape } from '../../../primitives/schema/shape.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Cryptoki } from '../module/cryptoki.ts';

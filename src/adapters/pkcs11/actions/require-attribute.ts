@@ -1,7 +1,7 @@
 /** require-attribute for PKCS#11 tokens. It uses attributes that were read a moment ago, if there are any. */
 import { requireAttributeBy } from '../../../device/kit/require-attribute.ts';
-import { asChanged } from '../../../keys/attribute-change.ts';
-import { inWords } from '../../../keys/key-record.ts';
+import { asChanged } from '../../../primitives/keys/attribute-change.ts';
+import { inWords } from '../../../primitives/keys/key-record.ts';
 import { whyNotExportable } from '../objects/key-record.ts';
 import { locate } from '../objects/locate.ts';
 import type { Token } from '../token.ts';

@@ -9,11 +9,17 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import { losesHmacType } from '../../../keys/allowed-losses.ts';
-import { inWords, type KeyAttributes, type KeyRef, keyAttributes, labelHex } from '../../../keys/key-record.ts';
-import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
+import { losesHmacType } from '../../../primitives/keys/allowed-losses.ts';
+import {
+  inWords,
+  type KeyAttributes,
+  type KeyRef,
+  keyAttributes,
+  labelHex,
+} from '../../../primitives/keys/key-record.ts';
+import type { WrappedPayload } from '../../../primitives/keys/wrapped-key.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { type ArgsOf, type LastingArgsOf, object, optional } from '../../../primitives/schema/shape.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';

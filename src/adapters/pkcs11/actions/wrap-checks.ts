@@ -2,11 +2,11 @@
  * Checks whether a key may be wrapped under another key with a mechanism, and how long the result must be. keyferry
  * checks this before it calls the device, because some modules wrap even keys that are not extractable.
  */
-import type { ErrorCode } from '../../../errors/codes.ts';
-import type { NamedCurve } from '../../../keys/key-record.ts';
-import { inWords } from '../../../keys/key-record.ts';
-import { payloadSize, sizeInWords } from '../../../keys/payload-size.ts';
-import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
+import { inWords } from '../../../primitives/keys/key-record.ts';
+import { payloadSize, sizeInWords } from '../../../primitives/keys/payload-size.ts';
+import { oaepCapacity } from '../../../primitives/keys/wrap-mechanism.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { whyStaying } from '../objects/key-record.ts';

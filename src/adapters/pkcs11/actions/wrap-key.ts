@@ -3,12 +3,12 @@
 import { blockMechanism, type Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
-import { hasHmacType } from '../../../keys/allowed-losses.ts';
-import { asChanged } from '../../../keys/attribute-change.ts';
-import { inWords, type KeyRef, usageOf } from '../../../keys/key-record.ts';
-import { oaepCapacity } from '../../../keys/wrap-mechanism.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, optional, required } from '../../../schema/shape.ts';
+import { hasHmacType } from '../../../primitives/keys/allowed-losses.ts';
+import { asChanged } from '../../../primitives/keys/attribute-change.ts';
+import { inWords, type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
+import { oaepCapacity } from '../../../primitives/keys/wrap-mechanism.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, optional, required } from '../../../primitives/schema/shape.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
 import { locate } from '../objects/locate.ts';

@@ -8,8 +8,8 @@ import { extname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { programEnvironment } from '../../../storage/program-environment.ts';
-import { isTracing, traceDescriptor, writeTraceLine } from '../../../storage/trace.ts';
+import { programEnvironment } from '../../../primitives/storage/program-environment.ts';
+import { isTracing, traceDescriptor, writeTraceLine } from '../../../primitives/storage/trace.ts';
 import { TRACE_DESCRIPTOR } from './host-setup.ts';
 
 const DEFAULT_PROGRAM = new URL(`./joined/host-main${extname(import.meta.url)}`, import.meta.url);

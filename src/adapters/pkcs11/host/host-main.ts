@@ -7,9 +7,9 @@
 import type { OpenDevice } from '../../../device/hosting/device-server.ts';
 import { methodsOf } from '../../../device/kit/device-methods.ts';
 import type { CryptsPieces } from '../../../device/kit/file-pieces.ts';
-import { loadKoffi } from '../../../storage/koffi-settings.ts';
-import { startTrace, trace } from '../../../storage/trace.ts';
-import { delayOptimisation } from '../../../v8-settings.ts';
+import { loadKoffi } from '../../../primitives/storage/koffi-settings.ts';
+import { startTrace, trace } from '../../../primitives/storage/trace.ts';
+import { delayOptimisation } from '../../../primitives/v8-settings.ts';
 import { loadJobs } from '../load-jobs.ts';
 import { createLoginGuard } from '../login/login.ts';
 import { tracedModule } from '../module/traced-module.ts';

@@ -8,10 +8,10 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { isAlive, type ProcessMark, processIdentityOf } from '../../../storage/process-mark.ts';
-import { stateFolder, statePath } from '../../../storage/state-records.ts';
-import { fileError } from '../../../storage/write-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { isAlive, type ProcessMark, processIdentityOf } from '../../../primitives/storage/process-mark.ts';
+import { stateFolder, statePath } from '../../../primitives/storage/state-records.ts';
+import { fileError } from '../../../primitives/storage/write-file.ts';
 
 interface HostEntry {
   readonly host: ProcessMark;

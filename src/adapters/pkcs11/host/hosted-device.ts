@@ -6,7 +6,7 @@
 import type { KeyDevice } from '../../../device/adapter.ts';
 import { HostedDevice } from '../../../device/hosting/hosted-device.ts';
 import { allOf } from '../../../device/in-parallel.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 import { READ_ACTIONS } from '../actions/actions.ts';
 import type { Pkcs11Device } from '../device.ts';
 import { isSoftHsm } from '../module/softhsm-searches.ts';

@@ -5,9 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import type { FillRequest, PairType } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
-import { withSignature } from '../../../formats/certificates/x509-parts.ts';
-import { type KeyType, labelHex } from '../../../keys/key-record.ts';
+import { certificateToSign } from '../../../primitives/formats/certificates/sample-certificate.ts';
+import { withSignature } from '../../../primitives/formats/certificates/x509-parts.ts';
+import { type KeyType, labelHex } from '../../../primitives/keys/key-record.ts';
 import { NO_USAGE } from '../actions/generate-key.ts';
 import { ecKind, generatePair, type NewPair, pairAttributes, pairGenerator, rsaKind } from '../actions/key-pair.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';

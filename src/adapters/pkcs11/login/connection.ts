@@ -6,8 +6,8 @@
  * gets a RenewedLogin. Handles carry the number of their login, because a device may give an old number to another
  * object.
  */
-import { doubtIf } from '../../../errors/doubt.ts';
-import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
+import { doubtIf } from '../../../primitives/errors/doubt.ts';
+import { type CallOutcome, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { boolAttribute, boolAttributes, boolOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { asKeyferryError, isDoubtful, isGone, isNotLoggedIn, isSessionGone } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../module/constants.ts';

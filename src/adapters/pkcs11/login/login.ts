@@ -8,12 +8,12 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { type ErrorDetails, KeyferryError } from '../../../errors/keyferry-error.ts';
-import { Secret } from '../../../keys/secret.ts';
-import { withLock } from '../../../storage/lock.ts';
-import { RefusedPins, type RememberedPin } from '../../../storage/refused-pins.ts';
-import { statePath } from '../../../storage/state-records.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { type ErrorDetails, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { Secret } from '../../../primitives/keys/secret.ts';
+import { withLock } from '../../../primitives/storage/lock.ts';
+import { RefusedPins, type RememberedPin } from '../../../primitives/storage/refused-pins.ts';
+import { statePath } from '../../../primitives/storage/state-records.ts';
 import { isLuna, LUNA_ROLE_ADVICE } from '../luna.ts';
 import { CKF, CKR, CKU, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError, type Handle, type TokenInfo } from '../module/cryptoki.ts';

@@ -1,7 +1,7 @@
 /** Selects the token that the devices file names, among all tokens of a PKCS#11 module. */
 import { inParallel } from '../../../device/in-parallel.ts';
 import { isNShield } from '../../../device/nshield.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { asKeyferryError } from '../module/ckr-errors.ts';
 import { CKF, CKR } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from '../module/cryptoki.ts';

@@ -2,7 +2,7 @@
  * Converts between keyferry's names and the numbers of PKCS#11: boolean attributes, key classes, key types, CK_ULONG
  * and CK_BBOOL (pkcs11-base v2.40 §4).
  */
-import type { AttributeName, KeyClass, KeyType } from '../../../keys/key-record.ts';
+import type { AttributeName, KeyClass, KeyType } from '../../../primitives/keys/key-record.ts';
 
 import { CKA, CKK, CKM, CKO } from './constants.ts';
 import type { Attribute } from './cryptoki.ts';

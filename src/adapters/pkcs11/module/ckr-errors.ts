@@ -6,9 +6,9 @@
  * the outcome is unknown, unless the profile of the device explains it (vendor-errors.ts).
  */
 
-import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
-import { doubtIf } from '../../../errors/doubt.ts';
-import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { ErrorCode, ErrorScope } from '../../../primitives/errors/codes.ts';
+import { doubtIf } from '../../../primitives/errors/doubt.ts';
+import { type CallOutcome, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { CKR, ckrName } from './constants.ts';
 import { CryptokiError } from './cryptoki.ts';
 import { VendorError } from './vendor-errors.ts';

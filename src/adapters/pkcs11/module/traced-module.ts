@@ -2,7 +2,7 @@
  * Writes the calls of a module to the trace, with the names of the standard. Only the attributes in PUBLIC_ATTRIBUTES
  * appear with their values. PINs, all other attributes, IVs and data appear with their length.
  */
-import { isTracing, lengthOf, type TraceFields, traced } from '../../../storage/trace.ts';
+import { isTracing, lengthOf, type TraceFields, traced } from '../../../primitives/storage/trace.ts';
 import { boolOf, CKA_OF, hexOf } from './attribute-codec.ts';
 import { CKA, CKG, CKK, CKM, CKO, CKU, ckrName } from './constants.ts';
 import { type AttributeReading, type Cryptoki, CryptokiError, type Mechanism } from './cryptoki.ts';

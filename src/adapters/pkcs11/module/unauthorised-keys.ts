@@ -4,7 +4,7 @@
  * refused use counts as one. So the device does not get another call with a key that it has refused for this reason,
  * until the operator gives --retry-pin.
  */
-import { quantity } from '../../../encoding/quantities.ts';
+import { quantity } from '../../../primitives/encoding/quantities.ts';
 import type { RefusedKeys } from '../login/login.ts';
 import { hexOf } from './attribute-codec.ts';
 import { CKA, CKR, CKU, LUNA_CKR } from './constants.ts';

@@ -3,7 +3,7 @@
  * call that would use such a key is refused here, until the operator has accepted that keyferry spends some of them.
  */
 
-import { UNSPENT_USES } from '../../../keys/restrictions.ts';
+import { UNSPENT_USES } from '../../../primitives/keys/restrictions.ts';
 import { usageLimitOf } from './attribute-codec.ts';
 import { CKR, LUNA_CKA } from './constants.ts';
 import { type AttributeReading, type Cryptoki, CryptokiError, type Handle } from './cryptoki.ts';

@@ -4,7 +4,7 @@
  */
 import type * as Koffi from 'koffi';
 import { bulkBytes, discardBytes } from '../../../device/kit/bulk-bytes.ts';
-import { configureKoffi } from '../../../storage/koffi-settings.ts';
+import { configureKoffi } from '../../../primitives/storage/koffi-settings.ts';
 import { CKG, CKM, CKR, ckrName } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Mechanism } from '../module/cryptoki.ts';
 import { decodeTemplate, NESTED_TEMPLATES } from '../module/nested-template.ts';

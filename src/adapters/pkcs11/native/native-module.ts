@@ -4,8 +4,8 @@
  * host, because a module may crash or hang.
  */
 import type * as Koffi from 'koffi';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { loadKoffi } from '../../../storage/koffi-settings.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { loadKoffi } from '../../../primitives/storage/koffi-settings.ts';
 import { CKR, ckrName } from '../module/constants.ts';
 import { type Cryptoki, CryptokiError } from '../module/cryptoki.ts';
 import { ModuleFunctions, RunningCalls } from './module-functions.ts';

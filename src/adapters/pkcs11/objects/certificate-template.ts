@@ -1,7 +1,7 @@
 /** Builds the template of an X.509 certificate. */
 
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import type { Certificate } from '../../../formats/certificates/certificates.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
+import type { Certificate } from '../../../primitives/formats/certificates/certificates.ts';
 import { boolAttribute, bytesOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';

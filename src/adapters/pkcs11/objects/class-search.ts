@@ -2,7 +2,7 @@
  * Searches a token for the objects of a class that it may not have, such as certificates or data objects. A class is
  * empty only if the device finds nothing, or says that it does not know the class. Any other failure is no answer.
  */
-import type { ObjectClass } from '../../../keys/key-record.ts';
+import type { ObjectClass } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute, CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isRefusal, isTemplateRefusal, mayPass } from '../module/ckr-errors.ts';
 import { isAnswering } from '../module/confirmed-failure.ts';

@@ -6,8 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ActionCall, Expectation, OtherObject } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { quoted } from '../../../encoding/shell-word.ts';
-import { isKeyRef, KEY_CLASSES, labelHex, labelText } from '../../../keys/key-record.ts';
+import { quoted } from '../../../primitives/encoding/shell-word.ts';
+import { isKeyRef, KEY_CLASSES, labelHex, labelText } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';

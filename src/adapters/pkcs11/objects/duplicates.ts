@@ -8,9 +8,9 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
-import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import { inWords, KEY_TYPES, type KeyClass, type Locator } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../primitives/keys/fingerprint.ts';
+import { inWords, KEY_TYPES, type KeyClass, type Locator } from '../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { asHmacKey, fingerprintKey } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';

@@ -2,8 +2,8 @@
  * Keys whose `type` is `other`: which PKCS#11 type they have, and what a device needs to take them. Names and numbers
  * are those of pkcs11t.h 3.2.
  */
-import type { NamedCurve } from '../../../keys/key-record.ts';
-import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS } from '../../../keys/key-types.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
+import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import { CKK, CKM } from '../module/constants.ts';
 
 interface Algorithm {

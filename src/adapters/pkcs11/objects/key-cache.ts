@@ -1,6 +1,6 @@
 /** Keeps what was read about single keys, by their handles, and forgets it when a key changes. */
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import type { KeyAttributes } from '../../../keys/key-record.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import type { KeyAttributes } from '../../../primitives/keys/key-record.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { type KeyFacts, RecentFacts } from './key-facts.ts';
 

@@ -5,9 +5,9 @@
 
 import { type Ownership, ownersAmong, type PossibleOwner, publicKeyName } from '../../../device/certificate-owners.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import type { Certificate } from '../../../formats/certificates/certificates.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
+import type { Certificate } from '../../../primitives/formats/certificates/certificates.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import { allCertificates, certificatesWithPublicKey } from './certificates.ts';

@@ -4,7 +4,7 @@
  * first attribute that an object does not have.
  */
 
-import { curveOfParameters } from '../../../keys/curve.ts';
+import { curveOfParameters } from '../../../primitives/keys/curve.ts';
 import {
   type AttributeName,
   type KeyAttributes,
@@ -12,11 +12,11 @@ import {
   type KeyType,
   type NamedCurve,
   USAGE_ATTRIBUTES,
-} from '../../../keys/key-record.ts';
-import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
-import { modulusBits } from '../../../keys/public-key.ts';
-import type { Restrictions } from '../../../keys/restrictions.ts';
-import type { Traits } from '../../../keys/traits.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
+import { modulusBits } from '../../../primitives/keys/public-key.ts';
+import type { Restrictions } from '../../../primitives/keys/restrictions.ts';
+import type { Traits } from '../../../primitives/keys/traits.ts';
 import { boolOf, CKA_OF, hexOf, keyTypeOf, ulongOf } from '../module/attribute-codec.ts';
 import { CKA, ckrName, LUNA_CKA } from '../module/constants.ts';
 import type { AttributeReading, Cryptoki, Handle } from '../module/cryptoki.ts';

@@ -1,7 +1,7 @@
 /** Describes a key for people, plans and playbooks, and says whether it is exportable. */
 
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import { type KeyClass, type KeyRecord, labelText } from '../../../keys/key-record.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { type KeyClass, type KeyRecord, labelText } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, ckrName } from '../module/constants.ts';
 import { privateKeyPolicy } from '../probes/private-key-probe.ts';

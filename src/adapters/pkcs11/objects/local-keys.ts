@@ -5,8 +5,8 @@
  */
 
 import type { Violation } from '../../../device/adapter.ts';
-import { parametersOf } from '../../../keys/curve.ts';
-import type { NamedCurve } from '../../../keys/key-record.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute, boolAttributes, boolOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';

@@ -7,9 +7,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Finding } from '../../../device/adapter.ts';
 import { saltOf } from '../../../device/kit/acting-device.ts';
-import type { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import { inWords, type KeyClass, type KeyRef, type Locator, labelHex } from '../../../keys/key-record.ts';
+import type { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { inWords, type KeyClass, type KeyRef, type Locator, labelHex } from '../../../primitives/keys/key-record.ts';
 import { bytesOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';

@@ -4,7 +4,7 @@
  * key either, or if it refuses the search, keyferry reads the keys of the token itself.
  */
 import { inParallel } from '../../../device/in-parallel.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';

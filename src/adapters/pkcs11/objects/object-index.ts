@@ -4,8 +4,8 @@
  * map entry per object, because a token may hold a million keys.
  */
 
-import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import type { KeyClass, KeyType } from '../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 
 export interface ObjectName {

@@ -4,14 +4,14 @@
  */
 
 import { allOf, inParallel } from '../../../device/in-parallel.ts';
-import { type Fingerprint, sameFingerprint } from '../../../keys/fingerprint.ts';
+import { type Fingerprint, sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
 import {
   type KeyRecord,
   type Locator,
   locatorName,
   OBJECT_CLASSES,
   type ObjectClass,
-} from '../../../keys/key-record.ts';
+} from '../../../primitives/keys/key-record.ts';
 import {
   contentFingerprint,
   MAX_CONTENT_BYTES,
@@ -19,9 +19,9 @@ import {
   objectInWords,
   objectRecord,
   sha256Hex,
-} from '../../../keys/other-object.ts';
-import type { Traits } from '../../../keys/traits.ts';
-import { addTo, groupBy } from '../../../lists-by-key.ts';
+} from '../../../primitives/keys/other-object.ts';
+import type { Traits } from '../../../primitives/keys/traits.ts';
+import { addTo, groupBy } from '../../../primitives/lists-by-key.ts';
 import { bytesOf, hexOf } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';

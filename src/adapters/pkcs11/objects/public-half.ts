@@ -7,12 +7,12 @@
  */
 
 import { createPublicKey } from 'node:crypto';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../../keys/curve.ts';
-import { type Fingerprint, fingerprintOf } from '../../../keys/fingerprint.ts';
-import type { KeyType, Locator, NamedCurve } from '../../../keys/key-record.ts';
-import { rsaFromSpki, spkiFromRsa } from '../../../keys/public-key.ts';
-import { recoverPublicKey } from '../../../keys/public-key-recovery.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { barePoint, ecFromSpki, parametersOf, spkiFromPoint } from '../../../primitives/keys/curve.ts';
+import { type Fingerprint, fingerprintOf } from '../../../primitives/keys/fingerprint.ts';
+import type { KeyType, Locator, NamedCurve } from '../../../primitives/keys/key-record.ts';
+import { rsaFromSpki, spkiFromRsa } from '../../../primitives/keys/public-key.ts';
+import { recoverPublicKey } from '../../../primitives/keys/public-key-recovery.ts';
 import { boolOf, bytesOf, hexOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA, CKM } from '../module/constants.ts';

@@ -1,7 +1,7 @@
 /** Builds the template for the copy of a public key object, with the attributes that it has on its source. */
-import { traitDifference } from '../../../keys/differences.ts';
-import type { KeyAttributes, KeyRecord } from '../../../keys/key-record.ts';
-import type { Traits } from '../../../keys/traits.ts';
+import { traitDifference } from '../../../primitives/keys/differences.ts';
+import type { KeyAttributes, KeyRecord } from '../../../primitives/keys/key-record.ts';
+import type { Traits } from '../../../primitives/keys/traits.ts';
 import { CKA_OF } from '../module/attribute-codec.ts';
 import { type ArrivingObject, arrivingTraits, sampleOf } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';

@@ -2,14 +2,14 @@
  * Reads and writes the restrictions of keys as PKCS#11 attributes (pkcs11-base v2.40 §4.4 and §4.7 to §4.10). Values
  * that the standard gives to every new key are no restriction.
  */
-import type { KeyClass } from '../../../keys/key-record.ts';
+import type { KeyClass } from '../../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   isInheritable,
   RESTRICTION_NAMES,
   type RestrictionName,
   type Restrictions,
-} from '../../../keys/restrictions.ts';
+} from '../../../primitives/keys/restrictions.ts';
 import { boolAttribute, boolOf, bytesOf, hexOf, ulongBytes, ulongOf, usageLimitOf } from '../module/attribute-codec.ts';
 import { CKA, LUNA_CKA } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';

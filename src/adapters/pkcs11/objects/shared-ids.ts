@@ -1,7 +1,7 @@
 /** Finds the private keys that have one id. PKCS#11 does not require ids to be unique, and some programs reuse one. */
 
 import { inParallel } from '../../../device/in-parallel.ts';
-import { addTo } from '../../../lists-by-key.ts';
+import { addTo } from '../../../primitives/lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
 import type { KeyFacts } from './key-facts.ts';

@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { programEnvironment } from '../../../storage/program-environment.ts';
+import { programEnvironment } from '../../../primitives/storage/program-environment.ts';
 
 /** Returns null if the token is not found, or keeps its objects in a database. The places are from softhsm2.conf(5). */
 export function countObjectFiles(serial: string): number | null {

@@ -4,7 +4,7 @@
  */
 
 import type { Violation } from '../../../device/adapter.ts';
-import { idleUses } from '../../../keys/idle-uses.ts';
+import { idleUses } from '../../../primitives/keys/idle-uses.ts';
 import {
   ATTRIBUTE_NAMES,
   type AttributeName,
@@ -13,7 +13,7 @@ import {
   type KeyClass,
   type KeyType,
   kebabName,
-} from '../../../keys/key-record.ts';
+} from '../../../primitives/keys/key-record.ts';
 import {
   boolAttribute,
   bytesOf,
@@ -40,8 +40,8 @@ export interface Template {
    */
   readonly optional: readonly Attribute[];
   /**
-   * Switch off uses that no key of this type has (src/keys/idle-uses.ts). Left out if the device refuses them. The
-   * object is read back afterwards.
+   * Switch off uses that no key of this type has (src/primitives/keys/idle-uses.ts). Left out if the device refuses
+   * them. The object is read back afterwards.
    */
   readonly idle?: readonly Attribute[];
   /**

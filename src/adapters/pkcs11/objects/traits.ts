@@ -2,8 +2,8 @@
  * Reads and writes the traits of objects as attributes (pkcs11-base v2.40 §4.4 to §4.10). With key-facts.ts and
  * restrictions.ts, this covers every attribute of each class that holds no secret material.
  */
-import type { KeyClass } from '../../../keys/key-record.ts';
-import { TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../../keys/traits.ts';
+import type { KeyClass } from '../../../primitives/keys/key-record.ts';
+import { TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../../primitives/keys/traits.ts';
 import { boolAttribute, boolOf, bytesOf, hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';

@@ -5,9 +5,9 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../keys/fingerprint.ts';
-import { hashOfSource } from '../../../keys/hmac-hash.ts';
-import { KEY_CLASSES, type KeyClass } from '../../../keys/key-record.ts';
+import { FINGERPRINT_METHODS, type FingerprintMethod } from '../../../primitives/keys/fingerprint.ts';
+import { hashOfSource } from '../../../primitives/keys/hmac-hash.ts';
+import { KEY_CLASSES, type KeyClass } from '../../../primitives/keys/key-record.ts';
 import { CKO_OF, ulongAttribute } from '../module/attribute-codec.ts';
 import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO, CKR } from '../module/constants.ts';

@@ -2,7 +2,7 @@
  * Attributes for `purpose: wrapping`. A wrapping key can only wrap, and an unwrapping key can only unwrap. Many devices
  * also let the private key decrypt by default, and that would reveal every wrapped key in plaintext.
  */
-import type { KeyAttributes } from '../../../keys/key-record.ts';
+import type { KeyAttributes } from '../../../primitives/keys/key-record.ts';
 
 export const UNWRAPPING_PRIVATE: KeyAttributes = {
   private: true,

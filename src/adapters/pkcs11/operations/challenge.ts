@@ -5,7 +5,7 @@
  */
 import { createCipheriv } from 'node:crypto';
 import type { ChallengeKind } from '../../../device/adapter.ts';
-import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
+import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { isUnexplained } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';

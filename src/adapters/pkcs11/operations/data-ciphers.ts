@@ -1,6 +1,6 @@
 /** Says which ciphers for the content of files a token has. */
 
-import { DATA_CIPHERS, type DataCipherName } from '../../../formats/encrypted-data/data-cipher.ts';
+import { DATA_CIPHERS, type DataCipherName } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
 import { CKM } from '../module/constants.ts';
 import type { Token } from '../token.ts';
 

@@ -1,10 +1,10 @@
 /**
- * Builds the fallbacks of src/keys/wrap-mechanism.ts from the mechanisms of a token, and the further ways to do a
- * mechanism that the token could not show when it was opened. A trial shows which ones work.
+ * Builds the fallbacks of src/primitives/keys/wrap-mechanism.ts from the mechanisms of a token, and the further ways to
+ * do a mechanism that the token could not show when it was opened. A trial shows which ones work.
  */
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { FALLBACKS, mechanismNamed, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { FALLBACKS, mechanismNamed, type WrapMechanismName } from '../../../primitives/keys/wrap-mechanism.ts';
 import type { Abilities, ResolvedWrap } from '../abilities.ts';
 import { isTemplateRefusal, isUnable, isUndecryptable } from '../module/ckr-errors.ts';
 import { CKM } from '../module/constants.ts';

@@ -1,7 +1,7 @@
 /**
- * Computes fingerprints and check values of keys on a token, as src/keys/fingerprint.ts defines them. Each computation
- * uses the key once. Only three bytes of the encrypted zero block leave this file. The rest is wiped, because E(0) is
- * the hash key of GCM.
+ * Computes fingerprints and check values of keys on a token, as src/primitives/keys/fingerprint.ts defines them. Each
+ * computation uses the key once. Only three bytes of the encrypted zero block leave this file. The rest is wiped,
+ * because E(0) is the hash key of GCM.
  */
 
 import { createHash } from 'node:crypto';
@@ -14,8 +14,8 @@ import {
   PROBE_MESSAGE,
   PROBE_SESSION_KEY,
   sameFingerprint,
-} from '../../../keys/fingerprint.ts';
-import type { AttributeName, KeyType } from '../../../keys/key-record.ts';
+} from '../../../primitives/keys/fingerprint.ts';
+import type { AttributeName, KeyType } from '../../../primitives/keys/key-record.ts';
 import {
   boolAttribute,
   boolAttributes,

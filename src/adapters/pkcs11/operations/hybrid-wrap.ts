@@ -7,10 +7,10 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Violation } from '../../../device/adapter.ts';
-import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyAttributes } from '../../../keys/key-record.ts';
-import { HIDDEN } from '../../../keys/restrictions.ts';
+import type { ErrorCode, ErrorScope } from '../../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyAttributes } from '../../../primitives/keys/key-record.ts';
+import { HIDDEN } from '../../../primitives/keys/restrictions.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, CKA_OF, CKO_OF, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import {

@@ -2,9 +2,9 @@
 import type { KeyObject } from 'node:crypto';
 import type { Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
-import { barePoint, ecFromSpki } from '../../../keys/curve.ts';
-import type { KeyRecord, NamedCurve } from '../../../keys/key-record.ts';
-import { newKeyPair } from '../../../keys/new-key-pair.ts';
+import { barePoint, ecFromSpki } from '../../../primitives/keys/curve.ts';
+import type { KeyRecord, NamedCurve } from '../../../primitives/keys/key-record.ts';
+import { newKeyPair } from '../../../primitives/keys/new-key-pair.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';

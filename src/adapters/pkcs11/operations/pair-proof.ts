@@ -15,8 +15,8 @@ import {
   randomBytes,
   verify,
 } from 'node:crypto';
-import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
-import { newKeyPair } from '../../../keys/new-key-pair.ts';
+import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
+import { newKeyPair } from '../../../primitives/keys/new-key-pair.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';
 import { isRefusal } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';

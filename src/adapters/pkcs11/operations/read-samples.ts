@@ -4,12 +4,12 @@
  */
 import { createCipheriv, createPublicKey, randomBytes } from 'node:crypto';
 import type { SampleRequest, SampleResult } from '../../../device/abilities.ts';
-import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../../formats/encrypted-data/data-cipher.ts';
-import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
-import { type KeyAttributes, labelHex } from '../../../keys/key-record.ts';
-import { wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
-import { TRIAL_LABEL } from '../../../keys/trial.ts';
-import type { WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
+import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
+import { type KeyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
+import { wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
+import { TRIAL_LABEL } from '../../../primitives/keys/trial.ts';
+import type { WrapMechanismName } from '../../../primitives/keys/wrap-mechanism.ts';
 import { pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { isUnable, isUndecryptable } from '../module/ckr-errors.ts';

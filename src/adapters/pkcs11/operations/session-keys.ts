@@ -4,7 +4,7 @@
  * temporary key as in RFC 3394, and the device unwraps it.
  */
 import { createCipheriv } from 'node:crypto';
-import { PROBE_SESSION_KEY } from '../../../keys/fingerprint.ts';
+import { PROBE_SESSION_KEY } from '../../../primitives/keys/fingerprint.ts';
 import type { ResolvedWrap, SessionKeyWay } from '../abilities.ts';
 import { boolAttribute, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';

@@ -3,8 +3,8 @@
  * here.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
-import type { EcdsaSignature } from '../../../keys/public-key-recovery.ts';
+import type { SignatureHash } from '../../../primitives/formats/certificates/x509-parts.ts';
+import type { EcdsaSignature } from '../../../primitives/keys/public-key-recovery.ts';
 import { CKF_MECHANISM, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { firstAnswer } from '../module/optional-calls.ts';

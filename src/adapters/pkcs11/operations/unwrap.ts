@@ -3,9 +3,9 @@
  * secret keys this is CKA_VALUE_LEN, for EC private keys CKA_NSS_DB. A refused template has created nothing, so
  * `makeWith` can try the next one.
  */
-import { ecFromSpki } from '../../../keys/curve.ts';
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
+import { ecFromSpki } from '../../../primitives/keys/curve.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { hexOf, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';

@@ -1,5 +1,5 @@
 /** Tests ciphers about which the list of mechanisms can be wrong, in both directions. */
-import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
+import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
 import { boolAttributes } from '../module/attribute-codec.ts';
 import { CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';

@@ -3,7 +3,7 @@
  * for each curve. Some devices refuse an unknown curve with CKR_CURVE_NOT_SUPPORTED, others with any other error.
  * So the refusal counts only if P-256 works.
  */
-import type { NamedCurve } from '../../../keys/key-record.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
 import { CKM } from '../module/constants.ts';
 import { discard, provenRefusal } from '../module/optional-calls.ts';
 import { makeSessionPair } from '../objects/local-keys.ts';

@@ -5,10 +5,10 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { block, note } from '../../../device/kit/action.ts';
-import { type Difference, keyDifference } from '../../../keys/differences.ts';
-import { type Fingerprint, PROBE_MESSAGE } from '../../../keys/fingerprint.ts';
-import { idleUses } from '../../../keys/idle-uses.ts';
-import { type KeyRecord, keyKind, usesIn } from '../../../keys/key-record.ts';
+import { type Difference, keyDifference } from '../../../primitives/keys/differences.ts';
+import { type Fingerprint, PROBE_MESSAGE } from '../../../primitives/keys/fingerprint.ts';
+import { idleUses } from '../../../primitives/keys/idle-uses.ts';
+import { type KeyRecord, keyKind, usesIn } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';

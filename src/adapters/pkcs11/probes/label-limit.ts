@@ -3,7 +3,7 @@
 import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding } from '../../../device/adapter.ts';
 import { type Arguments, block } from '../../../device/kit/action.ts';
-import { isKeyRef } from '../../../keys/key-record.ts';
+import { isKeyRef } from '../../../primitives/keys/key-record.ts';
 import type { Token } from '../token.ts';
 
 /** A new key has the label of the step, or else that of the key in `like`. */

@@ -2,7 +2,7 @@
  * Finds optional attributes that a device refuses without saying that the template is the cause. After such a failure,
  * a token object may exist, so only session objects can try other templates.
  */
-import { parametersOf } from '../../../keys/curve.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
 import { boolAttribute, boolAttributes, boolOf } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute } from '../module/cryptoki.ts';

@@ -6,7 +6,7 @@
  * trial of route-trial.ts instead.
  */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
-import type { NamedCurve } from '../../../keys/key-record.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, ulongAttribute } from '../module/attribute-codec.ts';
 import { isUnable } from '../module/ckr-errors.ts';

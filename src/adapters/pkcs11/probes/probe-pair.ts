@@ -3,8 +3,8 @@
  * result to see what a mechanism does. It protects only keys that exist for milliseconds, and never a key of a user.
  */
 import { createPrivateKey, createPublicKey, generatePrime, type KeyPairKeyObjectResult } from 'node:crypto';
-import { derElement, derInteger, TAG } from '../../../encoding/der.ts';
-import { bytesOf, inverse } from '../../../keys/big-numbers.ts';
+import { derElement, derInteger, TAG } from '../../../primitives/encoding/der.ts';
+import { bytesOf, inverse } from '../../../primitives/keys/big-numbers.ts';
 
 export const MODULUS_BYTES = 256;
 const MODULUS_BITS = 8 * MODULUS_BYTES;

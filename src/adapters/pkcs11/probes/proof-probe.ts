@@ -1,7 +1,7 @@
 /** Foresees whether the copy of an EC or Ed25519 private key can prove its public key on this token. */
 import type { Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
-import type { KeyAttributes, KeyRecord } from '../../../keys/key-record.ts';
+import type { KeyAttributes, KeyRecord } from '../../../primitives/keys/key-record.ts';
 import { boolAttributes } from '../module/attribute-codec.ts';
 import { attempt, discard } from '../module/optional-calls.ts';
 import { findSpki } from '../objects/public-half.ts';

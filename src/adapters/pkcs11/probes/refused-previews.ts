@@ -4,10 +4,10 @@
  */
 import type { Finding } from '../../../device/adapter.ts';
 import { type Arguments, block } from '../../../device/kit/action.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { isCertificates } from '../../../formats/certificates/certificates.ts';
-import { isKeyRef } from '../../../keys/key-record.ts';
-import { groupBy } from '../../../lists-by-key.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { isCertificates } from '../../../primitives/formats/certificates/certificates.ts';
+import { isKeyRef } from '../../../primitives/keys/key-record.ts';
+import { groupBy } from '../../../primitives/lists-by-key.ts';
 import { isRefusal } from '../module/ckr-errors.ts';
 import { isAnswering } from '../module/confirmed-failure.ts';
 import { FailedSearch } from '../objects/class-search.ts';

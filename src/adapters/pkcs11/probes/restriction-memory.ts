@@ -4,10 +4,10 @@
  * not on the token.
  */
 
-import type { KeyClass } from '../../../keys/key-record.ts';
-import type { RestrictionName } from '../../../keys/restrictions.ts';
-import { appendLines, linesOf } from '../../../storage/line-file.ts';
-import { statePath } from '../../../storage/state-records.ts';
+import type { KeyClass } from '../../../primitives/keys/key-record.ts';
+import type { RestrictionName } from '../../../primitives/keys/restrictions.ts';
+import { appendLines, linesOf } from '../../../primitives/storage/line-file.ts';
+import { statePath } from '../../../primitives/storage/state-records.ts';
 import type { TokenInfo } from '../module/cryptoki.ts';
 
 export class RestrictionMemory {

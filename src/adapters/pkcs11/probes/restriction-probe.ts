@@ -2,8 +2,8 @@
  * Tests with temporary keys whether a device takes a restriction. The list of mechanisms does not say so, and devices
  * answer an attribute that they do not know with a refusal, or ignore it. Each value is tested once.
  */
-import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
-import { HIDDEN, type RestrictionName, type Restrictions } from '../../../keys/restrictions.ts';
+import type { KeyClass, KeyType } from '../../../primitives/keys/key-record.ts';
+import { HIDDEN, type RestrictionName, type Restrictions } from '../../../primitives/keys/restrictions.ts';
 import { isRefusal } from '../module/ckr-errors.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { discard } from '../module/optional-calls.ts';

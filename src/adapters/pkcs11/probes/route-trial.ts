@@ -5,11 +5,11 @@
 
 import { createPublicKey, randomBytes } from 'node:crypto';
 import { allOf } from '../../../device/in-parallel.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { parametersOf } from '../../../keys/curve.ts';
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import { type KeyAttributes, type KeyClass, labelHex } from '../../../keys/key-record.ts';
-import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { type KeyAttributes, type KeyClass, labelHex } from '../../../primitives/keys/key-record.ts';
+import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
 import {
   type ArrivedKey,
   isTooLongToTry,
@@ -20,9 +20,9 @@ import {
   type TrialKind,
   type TrialRequest,
   type Tried,
-} from '../../../keys/trial.ts';
-import { FALLBACKS } from '../../../keys/wrap-mechanism.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
+} from '../../../primitives/keys/trial.ts';
+import { FALLBACKS } from '../../../primitives/keys/wrap-mechanism.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import { pairAttributes, pairAttributesFor, publicUsageFor, rsaKind } from '../actions/key-pair.ts';
 import { usageIn } from '../actions/unwrap-key.ts';

@@ -3,11 +3,11 @@
  * the device has no such session objects at all.
  */
 import { type KeyObject, sign } from 'node:crypto';
-import { certificateToSign } from '../../../formats/certificates/sample-certificate.ts';
-import { withSignature } from '../../../formats/certificates/x509-parts.ts';
-import { ecFromSpki, parametersOf } from '../../../keys/curve.ts';
-import { type KeyClass, type KeyRecord, labelHex } from '../../../keys/key-record.ts';
-import { newKeyPair } from '../../../keys/new-key-pair.ts';
+import { certificateToSign } from '../../../primitives/formats/certificates/sample-certificate.ts';
+import { withSignature } from '../../../primitives/formats/certificates/x509-parts.ts';
+import { ecFromSpki, parametersOf } from '../../../primitives/keys/curve.ts';
+import { type KeyClass, type KeyRecord, labelHex } from '../../../primitives/keys/key-record.ts';
+import { newKeyPair } from '../../../primitives/keys/new-key-pair.ts';
 import { boolAttribute, ckkOf, KEY_GENERATION, sessionKeyTemplate, ulongAttribute } from '../module/attribute-codec.ts';
 import { hadNoEffect, isNotLoggedIn } from '../module/ckr-errors.ts';
 import { CKA, CKK, CKM, CKO } from '../module/constants.ts';

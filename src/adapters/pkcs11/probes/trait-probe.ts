@@ -2,8 +2,8 @@
  * Decides which traits of an object its copy gets on a token, and names the others. Devices refuse an attribute that
  * they do not know, or ignore it. So each trait is tested once with a session object.
  */
-import { type Difference, traitDifference, whyNeverCopied } from '../../../keys/differences.ts';
-import { TRAIT_NAMES, type Traits } from '../../../keys/traits.ts';
+import { type Difference, traitDifference, whyNeverCopied } from '../../../primitives/keys/differences.ts';
+import { TRAIT_NAMES, type Traits } from '../../../primitives/keys/traits.ts';
 import { boolAttribute, hexOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';

@@ -4,8 +4,8 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { KeyRecord } from '../../../keys/key-record.ts';
-import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../keys/test-key.ts';
+import type { KeyRecord } from '../../../primitives/keys/key-record.ts';
+import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import { CKO_OF, ckkOf, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';

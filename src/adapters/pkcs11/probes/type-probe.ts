@@ -2,8 +2,8 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
 import { allowing, blockLosses } from '../../../device/kit/lost-restrictions.ts';
-import { HMAC_TYPE, hasHmacType, losesHmacType } from '../../../keys/allowed-losses.ts';
-import type { KeyRecord } from '../../../keys/key-record.ts';
+import { HMAC_TYPE, hasHmacType, losesHmacType } from '../../../primitives/keys/allowed-losses.ts';
+import type { KeyRecord } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import { provenRefusal } from '../module/optional-calls.ts';

@@ -6,13 +6,13 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { generateOnCurve } from '../../../keys/curve.ts';
-import type { NamedCurve } from '../../../keys/key-record.ts';
-import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
-import { wrapUnderRsa } from '../../../keys/test-key.ts';
-import type { WrappedPayload } from '../../../keys/wrapped-key.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { generateOnCurve } from '../../../primitives/keys/curve.ts';
+import type { NamedCurve } from '../../../primitives/keys/key-record.ts';
+import { CURVE_BY_ALGORITHM, CURVE_PARAMETERS, kindOnCurve } from '../../../primitives/keys/key-types.ts';
+import { wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
+import type { WrappedPayload } from '../../../primitives/keys/wrapped-key.ts';
 import type { ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';
 import { asKeyferryError, isUnexplained } from '../module/ckr-errors.ts';

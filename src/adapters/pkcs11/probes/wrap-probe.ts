@@ -9,8 +9,12 @@
 
 import { constants, createCipheriv, createDecipheriv, privateDecrypt } from 'node:crypto';
 import { allOf } from '../../../device/in-parallel.ts';
-import { PROBE_BLOCKS } from '../../../keys/fingerprint.ts';
-import { WRAP_MECHANISMS, type WrapMechanism, type WrapMechanismName } from '../../../keys/wrap-mechanism.ts';
+import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
+import {
+  WRAP_MECHANISMS,
+  type WrapMechanism,
+  type WrapMechanismName,
+} from '../../../primitives/keys/wrap-mechanism.ts';
 import type { Abilities, ResolvedWrap } from '../abilities.ts';
 import { boolAttribute, boolAttributes, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKK, CKM, CKO } from '../module/constants.ts';

@@ -5,7 +5,7 @@
 
 import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding } from '../../../device/adapter.ts';
-import { isKeyRef } from '../../../keys/key-record.ts';
+import { isKeyRef } from '../../../primitives/keys/key-record.ts';
 import { CKF } from '../module/constants.ts';
 import { attempt } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';

@@ -19,8 +19,8 @@ import {
   DECRYPTING,
   ENCRYPTING,
   type KeyAttributes,
-} from '../../../keys/key-record.ts';
-import { FALLBACKS, mechanismNamed } from '../../../keys/wrap-mechanism.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { FALLBACKS, mechanismNamed } from '../../../primitives/keys/wrap-mechanism.ts';
 import { arrivingAttributes, fileOf, generatedAttributes, keyOf, numberOf, outputsOf, textOf } from './outputs.ts';
 
 const ckaName = (name: string): string => `CKA_${name.replaceAll(/([A-Z])/g, '_$1').toUpperCase()}`;

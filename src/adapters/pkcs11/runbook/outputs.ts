@@ -14,8 +14,8 @@ import {
   type KeyClass,
   type KeyType,
   USAGE_ATTRIBUTES,
-} from '../../../keys/key-record.ts';
-import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import { KEY_GENERATION_USAGE, NO_USAGE } from '../actions/generate-key.ts';
 import { pairAttributes } from '../actions/key-pair.ts';
 import { TRANSIT_KEK, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';

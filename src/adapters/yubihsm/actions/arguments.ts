@@ -1,5 +1,5 @@
 /** The shapes of arguments that only a YubiHSM has: object ids, domains and capabilities. */
-import { optional } from '../../../schema/shape.ts';
+import { optional } from '../../../primitives/schema/shape.ts';
 import { CAPABILITY_NAMES, type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { domainsMask } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

@@ -3,10 +3,10 @@
  * key and the playbook. Each of them may be missing.
  */
 
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { type KeyRef, keyAttributes, labelHex } from '../../../keys/key-record.ts';
-import { CURVE_PARAMETERS } from '../../../keys/key-types.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { type KeyRef, keyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
 import { capabilitiesFor, type ObjectRights, rightsFromText } from '../objects/rights.ts';

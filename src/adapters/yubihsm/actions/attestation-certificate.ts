@@ -4,8 +4,8 @@
  * X.509 extensions (RFC 5280 §4.1.2.9) are read here. node:crypto reads the rest and verifies the signature.
  */
 
-import { contentOf, elementsOf, TAG } from '../../../encoding/der.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
+import { contentOf, elementsOf, TAG } from '../../../primitives/encoding/der.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
 
 export interface CertificateFacts {
   /** For example `2.4.1`. Every field is null if the certificate does not contain it. */

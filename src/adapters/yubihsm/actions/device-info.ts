@@ -2,7 +2,7 @@
 
 import type { OutputSpec } from '../../../device/action-spec.ts';
 import { done } from '../../../device/kit/action.ts';
-import { object } from '../../../schema/shape.ts';
+import { object } from '../../../primitives/schema/shape.ts';
 import { getStorageInfo } from '../commands/device.ts';
 import { algorithmName } from '../wire/algorithms.ts';
 import { yubihsmAction } from '../yubihsm.ts';

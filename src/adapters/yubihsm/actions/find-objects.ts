@@ -1,7 +1,7 @@
 /** find-objects: lists all objects that the session sees, keys or not, with their properties. */
 
 import { done } from '../../../device/kit/action.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import type { ObjectFilter } from '../commands/objects.ts';
 import { type HsmObject, labelHexOf, shownLabel, whyNotExportable } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';

@@ -5,10 +5,10 @@
 
 import { extractable } from '../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../device/kit/create-object.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { CURVES, type KeyType } from '../../../keys/key-record.ts';
-import { CURVE_BY_BITS } from '../../../keys/key-types.ts';
-import { type LastingArgsOf, object, optional, required } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { CURVES, type KeyType } from '../../../primitives/keys/key-record.ts';
+import { CURVE_BY_BITS } from '../../../primitives/keys/key-types.ts';
+import { type LastingArgsOf, object, optional, required } from '../../../primitives/schema/shape.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { AES_ALGORITHM, CURVE_ALGORITHM, HMAC_ALGORITHM, RSA_ALGORITHM, WRAP_ALGORITHM } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';

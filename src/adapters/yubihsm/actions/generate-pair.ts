@@ -7,9 +7,9 @@
 import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Outputs } from '../../../device/adapter.ts';
 import { extractablePair, permanent } from '../../../device/kit/arguments.ts';
-import { CURVES } from '../../../keys/key-record.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { CURVES } from '../../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { generateAsymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { spkiOf } from '../objects/fingerprints.ts';
 import { CURVE_ALGORITHM, type HsmObject, isLocal, RSA_ALGORITHM } from '../objects/key-model.ts';

@@ -4,8 +4,8 @@
  */
 
 import { blocks, done } from '../../../device/kit/action.ts';
-import { ClearKey } from '../../../keys/clear-key.ts';
-import { object, required } from '../../../schema/shape.ts';
+import { ClearKey } from '../../../primitives/keys/clear-key.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { getPseudoRandom } from '../commands/device.ts';
 import { sessionLacks } from '../objects/request-checks.ts';
 import { yubihsmAction } from '../yubihsm.ts';

@@ -10,7 +10,7 @@ import { artifact, extractable, optionalKey } from '../../../device/kit/argument
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
-import { checkClearKey } from '../../../keys/check-clear-key.ts';
+import { checkClearKey } from '../../../primitives/keys/check-clear-key.ts';
 import {
   type ClearKey,
   type ClearMethod,
@@ -18,9 +18,9 @@ import {
   fingerprintClearKey,
   isClearKey,
   isClearMethod,
-} from '../../../keys/clear-key.ts';
-import { labelHex } from '../../../keys/key-record.ts';
-import { type LastingArgsOf, object, optional } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/clear-key.ts';
+import { labelHex } from '../../../primitives/keys/key-record.ts';
+import { type LastingArgsOf, object, optional } from '../../../primitives/schema/shape.ts';
 import { putSymmetricKey as putCommand } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';

@@ -7,11 +7,11 @@
 import type { ActionResult, Expectation, Finding, Reconciliation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
-import { formsBeforeConversion } from '../../../encoding/text-form.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { isWrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, optional } from '../../../schema/shape.ts';
+import { formsBeforeConversion } from '../../../primitives/encoding/text-form.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { importWrapped as importCcm, importRsaWrapped as importRsa } from '../commands/wrapping.ts';
 import { objectFinder, type Target } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';

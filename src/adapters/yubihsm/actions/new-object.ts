@@ -9,9 +9,15 @@ import type { Outputs, Violation } from '../../../device/adapter.ts';
 import { type Action, blocks, done } from '../../../device/kit/action.ts';
 import { attributes, label, optionalKey } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { type KeyAttributes, type KeyRef, type KeyType, keyAttributes, labelHex } from '../../../keys/key-record.ts';
-import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import {
+  type KeyAttributes,
+  type KeyRef,
+  type KeyType,
+  keyAttributes,
+  labelHex,
+} from '../../../primitives/keys/key-record.ts';
+import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../../primitives/schema/shape.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type HsmObject, kindOf } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';

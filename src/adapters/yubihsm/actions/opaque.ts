@@ -6,10 +6,10 @@
 
 import { blocks, done } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { ClearKey, isClearKey } from '../../../keys/clear-key.ts';
-import { isPublicKey, type PublicKey } from '../../../keys/public-key.ts';
-import { isWrappedKey, type WrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, withDefault } from '../../../schema/shape.ts';
+import { ClearKey, isClearKey } from '../../../primitives/keys/clear-key.ts';
+import { isPublicKey, type PublicKey } from '../../../primitives/keys/public-key.ts';
+import { isWrappedKey, type WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, withDefault } from '../../../primitives/schema/shape.ts';
 import { getOpaque as getCommand, putOpaque as putCommand, unpackedCertificate } from '../commands/objects.ts';
 import { objectInWords } from '../objects/key-model.ts';
 import { locate, refOf } from '../objects/locate.ts';

@@ -6,7 +6,7 @@
 
 import { ABSENT, withName } from '../../../device/kit/action.ts';
 import { artifact, permanent } from '../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import {
   isPublicKey,
   modulusBits,
@@ -14,8 +14,8 @@ import {
   rsaFromSpki,
   spkiFromPem,
   spkiSha256,
-} from '../../../keys/public-key.ts';
-import { object, required } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/public-key.ts';
+import { object, required } from '../../../primitives/schema/shape.ts';
 import { putPublicWrapKey as putCommand } from '../commands/keys.ts';
 import { PUBLIC_EXPONENT, spkiOf } from '../objects/fingerprints.ts';
 import { RSA_ALGORITHM } from '../objects/key-model.ts';

@@ -2,9 +2,9 @@
  * put-wrap-key: creates an AES wrap key whose bytes the custodians hold. The bytes are a secret input, in hex. They
  * cannot be read back from the device.
  */
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Secret } from '../../../keys/secret.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { putWrapKey as putCommand } from '../commands/keys.ts';
 import { WRAP_ALGORITHM } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';

@@ -8,7 +8,7 @@ import type { Finding, Violation } from '../../../device/adapter.ts';
 import { ABSENT, blocks, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
 import { changes, leavesNothing } from '../../../device/kit/predictions.ts';
-import { object, optional, required, withDefault } from '../../../schema/shape.ts';
+import { object, optional, required, withDefault } from '../../../primitives/schema/shape.ts';
 import {
   type DeviceLog,
   encodeLogEntry,

@@ -1,7 +1,7 @@
 /** require-successor: finds the key with the material of an old key, under any name, or else its namesake. */
 import { matchCopies } from '../../../device/kit/match-copies.ts';
 import { successorAction } from '../../../device/kit/require-successor.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { fingerprintKey } from '../objects/fingerprints.ts';
 import { type HsmObject, kindOf, locatorOf } from '../objects/key-model.ts';
 import { keyObjects, refOf } from '../objects/locate.ts';

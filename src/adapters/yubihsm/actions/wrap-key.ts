@@ -7,10 +7,10 @@ import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
 import { key, mechanism } from '../../../device/kit/arguments.ts';
-import { type KeyRef, usageOf } from '../../../keys/key-record.ts';
-import { metaTargetOf } from '../../../keys/meta-object.ts';
-import type { WrappedKey } from '../../../keys/wrapped-key.ts';
-import { object, required, withDefault } from '../../../schema/shape.ts';
+import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
+import { metaTargetOf } from '../../../primitives/keys/meta-object.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import {
   exportWrapped as exportCcm,
   exportRsaWrapped as exportObject,

@@ -3,7 +3,7 @@
  * of Yubico's connector. It does not interpret the bytes. The simulated device implements this interface inside the
  * process.
  */
-import type { ErrorCode } from '../../../errors/codes.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
 
 export interface ConnectorStatus {
   /** `OK`, or another word if the connector runs but cannot use a device. */

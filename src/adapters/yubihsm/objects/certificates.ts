@@ -14,11 +14,11 @@ import {
   type PossibleOwner,
 } from '../../../device/certificate-owners.ts';
 import { listedObject } from '../../../device/kit/listed-object.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import type { Certificate, Certificates } from '../../../formats/certificates/certificates.ts';
-import { storedIssuers } from '../../../formats/certificates/stored-issuers.ts';
-import type { KeyRecord, KeyRef } from '../../../keys/key-record.ts';
-import { addTo, groupBy } from '../../../lists-by-key.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
+import type { Certificate, Certificates } from '../../../primitives/formats/certificates/certificates.ts';
+import { storedIssuers } from '../../../primitives/formats/certificates/stored-issuers.ts';
+import type { KeyRecord, KeyRef } from '../../../primitives/keys/key-record.ts';
+import { addTo, groupBy } from '../../../primitives/lists-by-key.ts';
 import { getOpaque, unpackedCertificate } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { idHex } from '../wire/object-names.ts';

@@ -7,7 +7,7 @@
 import type { Expectation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, markerOf, type Source } from '../../../device/kit/action.ts';
 import { creationsBy, type ObjectFinder } from '../../../device/kit/create-object.ts';
-import type { KeyClass, KeyType } from '../../../keys/key-record.ts';
+import type { KeyClass, KeyType } from '../../../primitives/keys/key-record.ts';
 import { idHex, idText, type ObjectRef, objectIdOf } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

@@ -5,9 +5,9 @@
  */
 import { createHash } from 'node:crypto';
 import type { HoldsKeks, ShowsPaddings } from '../../../device/abilities.ts';
-import { withoutPadding } from '../../../formats/encrypted-data/data-cipher.ts';
-import { formsOfKey, formsOfName } from '../../../keys/key-name.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
+import { withoutPadding } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
+import { formsOfKey, formsOfName } from '../../../primitives/keys/key-name.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import type { Command } from '../commands/command.ts';
 import { ALGORITHM, type HashName, isCcmWrap, isRsa } from '../wire/algorithms.ts';
 import { ByteWriter } from '../wire/bytes.ts';

@@ -3,8 +3,8 @@
 import type { Finding } from '../../../device/adapter.ts';
 import { matchCopies } from '../../../device/kit/match-copies.ts';
 import { groupRepeated } from '../../../device/kit/repeated-keys.ts';
-import { FINGERPRINT_METHODS } from '../../../keys/fingerprint.ts';
-import type { Locator } from '../../../keys/key-record.ts';
+import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
+import type { Locator } from '../../../primitives/keys/key-record.ts';
 import { idText } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

@@ -1,20 +1,20 @@
 /**
- * Fingerprints, check values and challenges of keys on the device (see src/keys/fingerprint.ts). Each of them uses the
- * key, and may add entries to the device's audit log. Only three bytes of the encrypted zero block leave this
- * file, because the whole block is the hash key of GCM.
+ * Fingerprints, check values and challenges of keys on the device (see src/primitives/keys/fingerprint.ts). Each of
+ * them uses the key, and may add entries to the device's audit log. Only three bytes of the encrypted zero block leave
+ * this file, because the whole block is the hash key of GCM.
  */
 
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { spkiFromPoint } from '../../../keys/curve.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { spkiFromPoint } from '../../../primitives/keys/curve.ts';
 import {
   type Fingerprint,
   type FingerprintMethod,
   fingerprintOf,
   PROBE_BLOCKS,
   PROBE_MESSAGE,
-} from '../../../keys/fingerprint.ts';
-import { spkiFromRsa } from '../../../keys/public-key.ts';
+} from '../../../primitives/keys/fingerprint.ts';
+import { spkiFromRsa } from '../../../primitives/keys/public-key.ts';
 import { BLOCK, decryptCbc, decryptEcb, encryptCbc, encryptEcb, signHmac } from '../commands/keys.ts';
 import { getPublicKey } from '../commands/objects.ts';
 import { ALGORITHM, isEd25519, isRsa } from '../wire/algorithms.ts';

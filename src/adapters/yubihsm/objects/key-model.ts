@@ -3,7 +3,7 @@
  * key is exportable.
  */
 
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
 import {
   type Curve,
   type KeyAttributes,
@@ -14,8 +14,8 @@ import {
   labelText,
   NAMED_CURVES,
   type NamedCurve,
-} from '../../../keys/key-record.ts';
-import { kindOnCurve } from '../../../keys/key-types.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { kindOnCurve } from '../../../primitives/keys/key-types.ts';
 import { ALGORITHM, aesKeyBytes, ccmWrapKeyBytes, hmacSizes, isRsa, rsaModulusBytes } from '../wire/algorithms.ts';
 import { type CapabilityName, hasCapability } from '../wire/capabilities.ts';
 import { idHex, idText } from '../wire/object-names.ts';

@@ -4,8 +4,8 @@
  * fails, because keyferry does not guess.
  */
 import { saltOf } from '../../../device/kit/acting-device.ts';
-import type { Fingerprint } from '../../../keys/fingerprint.ts';
-import { type KeyRef, type Locator, labelText } from '../../../keys/key-record.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { type KeyRef, type Locator, labelText } from '../../../primitives/keys/key-record.ts';
 import { objectIdOf } from '../wire/object-names.ts';
 import { objectTypeName } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';

@@ -1,8 +1,8 @@
 /** Connects the keys of a YubiHSM with the meta objects in which Yubico's PKCS#11 module keeps their names. */
 import { isDeepStrictEqual } from 'node:util';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { KeyRecord, Pkcs11Name } from '../../../keys/key-record.ts';
-import { type MetaTarget, metaTargetOf } from '../../../keys/meta-object.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyRecord, Pkcs11Name } from '../../../primitives/keys/key-record.ts';
+import { type MetaTarget, metaTargetOf } from '../../../primitives/keys/meta-object.ts';
 import { getOpaque } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { decodeMetaObject } from '../wire/meta-object.ts';

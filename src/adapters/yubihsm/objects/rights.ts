@@ -2,7 +2,7 @@
  * The rights of objects on the device, as capabilities and domains, and as the usage attributes that all kinds of
  * devices have.
  */
-import { type KeyAttributes, type KeyType, kebabName, USAGE_ATTRIBUTES } from '../../../keys/key-record.ts';
+import { type KeyAttributes, type KeyType, kebabName, USAGE_ATTRIBUTES } from '../../../primitives/keys/key-record.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
-import type { ErrorCode } from '../../../errors/codes.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
 import { deleteObject } from '../commands/objects.ts';
 import type { OaepChoice } from '../commands/wrapping.ts';
 import { ALGORITHM, isRsa } from '../wire/algorithms.ts';

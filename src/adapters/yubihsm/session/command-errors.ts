@@ -1,8 +1,8 @@
 /** Turns refused commands, missing replies and invalid replies of a YubiHSM into errors for operators. */
 
-import type { ErrorCode, ErrorScope } from '../../../errors/codes.ts';
-import { doubtIf } from '../../../errors/doubt.ts';
-import { type CallOutcome, KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { ErrorCode, ErrorScope } from '../../../primitives/errors/codes.ts';
+import { doubtIf } from '../../../primitives/errors/doubt.ts';
+import { type CallOutcome, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { Command } from '../commands/command.ts';
 import type { ConnectorFailure } from '../connector/connector.ts';
 import type { WireError } from '../wire/bytes.ts';

@@ -4,8 +4,8 @@
  */
 import { getFips, pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import type { Secret } from '../../../keys/secret.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 
 export interface SymmetricLogin {
   readonly kind: 'symmetric';

@@ -5,8 +5,8 @@
  * device then frees the session that it had reserved (Yubico advisory YSA-2023-01).
  */
 import { createECDH, randomBytes, timingSafeEqual } from 'node:crypto';
-import type { ErrorCode } from '../../../errors/codes.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import type { ErrorCode } from '../../../primitives/errors/codes.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { getDevicePublicKey } from '../commands/device.ts';
 import { ByteReader, ByteWriter, WireError } from '../wire/bytes.ts';
 import { COMMAND, DEVICE_ERROR, deviceErrorName, encodeFrame, errorOf, replyType } from '../wire/frame.ts';

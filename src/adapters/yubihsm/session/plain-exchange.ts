@@ -2,7 +2,7 @@
  * Commands outside a session, such as device info. Nothing protects their replies. Treat them as hints until the
  * session that follows has confirmed them.
  */
-import { lengthOf, traced } from '../../../storage/trace.ts';
+import { lengthOf, traced } from '../../../primitives/storage/trace.ts';
 import type { Command } from '../commands/command.ts';
 import { type Connector, ConnectorFailure, type SendOptions } from '../connector/connector.ts';
 import { WireError } from '../wire/bytes.ts';

@@ -3,7 +3,7 @@
  * command inside the session, the session continues. Any other failure ends the session: no reply, an unprotected
  * error, a wrong MAC or a malformed reply. Nobody knows then whether the counters of the two sides still agree.
  */
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { Command } from '../commands/command.ts';
 import { closeSession } from '../commands/device.ts';
 import { WireError } from '../wire/bytes.ts';

@@ -1,5 +1,5 @@
 /** Writes the commands of a YubiHSM to the trace. */
-import { publicFields, traced } from '../../../storage/trace.ts';
+import { publicFields, traced } from '../../../primitives/storage/trace.ts';
 import type { Command } from '../commands/command.ts';
 import { commandName } from '../wire/frame.ts';
 

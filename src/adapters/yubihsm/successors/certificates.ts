@@ -13,8 +13,8 @@ import {
   staysInFile,
 } from '../../../device/kit/successors/certificate-file.ts';
 import { requestCertificateBy } from '../../../device/kit/successors/request-certificate.ts';
-import { type KeyRef, labelText } from '../../../keys/key-record.ts';
-import { spkiSha256 } from '../../../keys/public-key.ts';
+import { type KeyRef, labelText } from '../../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
 import { exportable, inWords } from '../actions/new-object.ts';
 import { longestContent } from '../actions/opaque.ts';
 import { signEcdsa, signEddsa, signPkcs1 } from '../commands/keys.ts';

@@ -17,9 +17,9 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { keyDifference } from '../../../keys/differences.ts';
-import { usesIn } from '../../../keys/key-record.ts';
-import type { LastingArgsOf, ObjectShape } from '../../../schema/shape.ts';
+import { keyDifference } from '../../../primitives/keys/differences.ts';
+import { usesIn } from '../../../primitives/keys/key-record.ts';
+import type { LastingArgsOf, ObjectShape } from '../../../primitives/schema/shape.ts';
 import { pairOutputs } from '../actions/generate-pair.ts';
 import { inWords } from '../actions/new-object.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';

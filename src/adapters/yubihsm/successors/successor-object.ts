@@ -3,8 +3,8 @@
  * are fixed for ever, so they follow the old key and are never wider.
  */
 import type { Described } from '../../../device/kit/successors/kinds.ts';
-import { impossibleUses } from '../../../keys/idle-uses.ts';
-import { type KeyRef, keyAttributes, type Usage, usesIn } from '../../../keys/key-record.ts';
+import { impossibleUses } from '../../../primitives/keys/idle-uses.ts';
+import { type KeyRef, keyAttributes, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { exportable } from '../actions/new-object.ts';
 import {
   AES_ALGORITHM,

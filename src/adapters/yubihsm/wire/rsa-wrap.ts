@@ -4,8 +4,8 @@
  * under that AES key, with AES key wrap with padding (RFC 5649).
  */
 import { constants, createHash, type KeyObject, privateDecrypt, publicEncrypt, randomBytes } from 'node:crypto';
-import { unwrapKwp, wrapKwp } from '../../../keys/aes-key-wrap.ts';
-import { maskWithMgf1 } from '../../../keys/mgf1.ts';
+import { unwrapKwp, wrapKwp } from '../../../primitives/keys/aes-key-wrap.ts';
+import { maskWithMgf1 } from '../../../primitives/keys/mgf1.ts';
 import { HASH_BYTES, type HashName } from './algorithms.ts';
 
 export interface RsaWrapOptions {

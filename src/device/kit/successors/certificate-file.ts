@@ -1,9 +1,9 @@
 /** Reads a certificate that has come back from an authority, and finds its key on a device by the public key. */
 import { X509Certificate } from 'node:crypto';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
-import { nameIn } from '../../../formats/certificates/certificates.ts';
-import { chainEnds, isRoot, issuersOf } from '../../../formats/certificates/chain.ts';
-import { distinguishedName } from '../../../formats/certificates/names.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
+import { nameIn } from '../../../primitives/formats/certificates/certificates.ts';
+import { chainEnds, isRoot, issuersOf } from '../../../primitives/formats/certificates/chain.ts';
+import { distinguishedName } from '../../../primitives/formats/certificates/names.ts';
 import type { Finding } from '../../adapter.ts';
 import { byAge, certificatesIn, hasExpired } from '../../certificate-files.ts';
 import { type Inheritance, invalidLinks, readInheritance } from '../../returned-certificates.ts';

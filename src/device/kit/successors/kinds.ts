@@ -11,9 +11,9 @@ import {
   type KeyType,
   keyAttributes,
   USAGE_ATTRIBUTES,
-} from '../../../keys/key-record.ts';
-import { CURVE_PARAMETERS, kindOnCurve } from '../../../keys/key-types.ts';
-import type { LastingArgsOf } from '../../../schema/shape.ts';
+} from '../../../primitives/keys/key-record.ts';
+import { CURVE_PARAMETERS, kindOnCurve } from '../../../primitives/keys/key-types.ts';
+import type { LastingArgsOf } from '../../../primitives/schema/shape.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { isConstantSerial } from '../../serial-numbers.ts';
 import { block, note, routineNote } from '../action.ts';

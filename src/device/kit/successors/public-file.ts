@@ -2,10 +2,10 @@
 import { hash } from 'node:crypto';
 import { lstat, mkdir } from 'node:fs/promises';
 import { dirname, join, parse } from 'node:path';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { syncFolder } from '../../../storage/disk-sync.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
-import { pathExists, removeFile, unfinishedName, writeWholeFile } from '../../../storage/write-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { syncFolder } from '../../../primitives/storage/disk-sync.ts';
+import { readRegularFile } from '../../../primitives/storage/read-file.ts';
+import { pathExists, removeFile, unfinishedName, writeWholeFile } from '../../../primitives/storage/write-file.ts';
 
 /** The public key in a file (SPKI, DER), `other` if the file is something else, or null if there is no file. */
 export type FileContent = Uint8Array | 'other' | null;

@@ -6,8 +6,8 @@
 
 import { createPublicKey, verify } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { certificateFields } from '../../../formats/certificates/certificate-fields.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
 import {
   identityFromText,
   identityOf,
@@ -16,16 +16,21 @@ import {
   signedRequest,
   spkiOfRequest,
   verifiedRequestInfo,
-} from '../../../formats/certificates/certificate-request.ts';
-import { type Certificate, nameIn, newest } from '../../../formats/certificates/certificates.ts';
-import { leftOutExtensions } from '../../../formats/certificates/extensions.ts';
-import { OMITTABLE, type Omission, omissionProblem, omitParts } from '../../../formats/certificates/omitted-parts.ts';
-import type { SignatureHash } from '../../../formats/certificates/x509-parts.ts';
-import { type KeyAttributes, type KeyRef, renamed } from '../../../keys/key-record.ts';
-import { otherRequestNames } from '../../../keys/request-names.ts';
-import type { LastingArgsOf } from '../../../schema/shape.ts';
-import { readRegularFile } from '../../../storage/read-file.ts';
-import { nameProblem } from '../../../storage/write-file.ts';
+} from '../../../primitives/formats/certificates/certificate-request.ts';
+import { type Certificate, nameIn, newest } from '../../../primitives/formats/certificates/certificates.ts';
+import { leftOutExtensions } from '../../../primitives/formats/certificates/extensions.ts';
+import {
+  OMITTABLE,
+  type Omission,
+  omissionProblem,
+  omitParts,
+} from '../../../primitives/formats/certificates/omitted-parts.ts';
+import type { SignatureHash } from '../../../primitives/formats/certificates/x509-parts.ts';
+import { type KeyAttributes, type KeyRef, renamed } from '../../../primitives/keys/key-record.ts';
+import { otherRequestNames } from '../../../primitives/keys/request-names.ts';
+import type { LastingArgsOf } from '../../../primitives/schema/shape.ts';
+import { readRegularFile } from '../../../primitives/storage/read-file.ts';
+import { nameProblem } from '../../../primitives/storage/write-file.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
 import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';

@@ -1,9 +1,9 @@
 /** write-public-key writes the public key of a pair as a PEM file, for the people who verify or encrypt with it. */
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
-import { orError } from '../../../errors/or-error.ts';
-import type { KeyRef } from '../../../keys/key-record.ts';
-import { pemFromSpki, spkiFromPem } from '../../../keys/public-key.ts';
-import { nameProblem } from '../../../storage/write-file.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../../primitives/errors/or-error.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { pemFromSpki, spkiFromPem } from '../../../primitives/keys/public-key.ts';
+import { nameProblem } from '../../../primitives/storage/write-file.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done } from '../action.ts';
 import { WRITE_PUBLIC_KEY } from '../successor-contract.ts';

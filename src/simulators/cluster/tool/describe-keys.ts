@@ -1,7 +1,7 @@
 /** Prints keys as the tool does, for example in `key list --verbose`. */
 import { boolOf, CKA_OF } from '../../../adapters/pkcs11/module/attribute-codec.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { ATTRIBUTE_NAMES, kebabName } from '../../../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, kebabName } from '../../../primitives/keys/key-record.ts';
 import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';
 import { type FoundKey, keyOf, reference, withAllAttributes } from './key-filter.ts';

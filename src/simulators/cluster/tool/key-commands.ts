@@ -11,8 +11,8 @@ import {
 } from '../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { parametersOf } from '../../../keys/curve.ts';
-import { attributeFromKebab } from '../../../keys/key-record.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
+import { attributeFromKebab } from '../../../primitives/keys/key-record.ts';
 import { HsmRefusal } from '../hsm-refusal.ts';
 import { submitApprovals } from './approvals.ts';
 import { describeKeys, shownKey } from './describe-keys.ts';

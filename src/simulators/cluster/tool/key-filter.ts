@@ -9,7 +9,7 @@ import {
 } from '../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { ATTRIBUTE_NAMES, type AttributeName, kebabName } from '../../../keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type AttributeName, kebabName } from '../../../primitives/keys/key-record.ts';
 import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';
 import { curveName, flagValues, usage } from './tool-call.ts';

@@ -8,7 +8,7 @@ import {
 } from '../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { attributeFromKebab } from '../../../keys/key-record.ts';
+import { attributeFromKebab } from '../../../primitives/keys/key-record.ts';
 import type { KeyGuard } from '../cluster.ts';
 import { HsmRefusal } from '../hsm-refusal.ts';
 import type { KeyContext } from './key-context.ts';

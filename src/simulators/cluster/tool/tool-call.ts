@@ -3,8 +3,8 @@
  * If an HSM refuses, the changes on earlier HSMs stay, as on a real cluster.
  */
 import { ToolFailure, type ToolLogin, type ToolOptions } from '../../../adapters/cloudhsm/admin/admin-tool.ts';
-import { curveOfParameters } from '../../../keys/curve.ts';
-import type { Curve } from '../../../keys/key-record.ts';
+import { curveOfParameters } from '../../../primitives/keys/curve.ts';
+import type { Curve } from '../../../primitives/keys/key-record.ts';
 import type { HsmNode, NodeSession, SimulatedCluster, UserType } from '../cluster.ts';
 import { HsmRefusal } from '../hsm-refusal.ts';
 

@@ -3,8 +3,8 @@
  * reference). The simulated administration tool in src/simulators/cluster/tool runs the commands.
  */
 import { ToolFailure, type ToolLogin, ToolRefusal } from '../../../adapters/cloudhsm/admin/admin-tool.ts';
-import { Secret } from '../../../keys/secret.ts';
-import { nearest } from '../../../schema/nearest.ts';
+import { Secret } from '../../../primitives/keys/secret.ts';
+import { nearest } from '../../../primitives/schema/nearest.ts';
 import type { SimulatedCluster } from '../../cluster/cluster.ts';
 import {
   findCommand,

@@ -14,8 +14,8 @@ import {
 import { CKA, CKK, CKO } from '../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute, Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
 import { readFacts } from '../../../adapters/pkcs11/objects/key-facts.ts';
-import { KEY_CLASSES } from '../../../keys/key-record.ts';
-import { spkiFromRsa, spkiSha256 } from '../../../keys/public-key.ts';
+import { KEY_CLASSES } from '../../../primitives/keys/key-record.ts';
+import { spkiFromRsa, spkiSha256 } from '../../../primitives/keys/public-key.ts';
 import { AttestationRefusal, checkAttestation, readRoot, type ShownKey } from '../../cluster/attestation-check.ts';
 import { HsmRefusal } from '../../cluster/hsm-refusal.ts';
 import { inPromises } from '../../pkcs11/direct-cryptoki.ts';

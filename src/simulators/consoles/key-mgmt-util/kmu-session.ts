@@ -6,7 +6,7 @@
 import { asKeyferryError } from '../../../adapters/pkcs11/module/ckr-errors.ts';
 import { CKA, CKR } from '../../../adapters/pkcs11/module/constants.ts';
 import { CryptokiError, type Handle } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { HsmNode, NodeSession, SimulatedCluster } from '../../cluster/cluster.ts';
 import { HsmRefusal } from '../../cluster/hsm-refusal.ts';
 import { FileProblem } from '../../named-files.ts';

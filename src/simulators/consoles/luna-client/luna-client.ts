@@ -6,7 +6,7 @@
 import { asKeyferryError } from '../../../adapters/pkcs11/module/ckr-errors.ts';
 import { CKU } from '../../../adapters/pkcs11/module/constants.ts';
 import { CryptokiError, type Handle, type TokenInfo } from '../../../adapters/pkcs11/module/cryptoki.ts';
-import { KeyferryError } from '../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { LUNA_HA_MODEL, lunaClassicSimulator } from '../../luna-classic/driver.ts';
 import type { DirectCryptoki } from '../../pkcs11/direct-cryptoki.ts';
 import { openSimulatedModule } from '../../pkcs11/driver.ts';

@@ -2,7 +2,7 @@
  * ReplicateKey and UpdatePrimaryRegion. Related multi-Region keys have the same id, material, spec and usage, and
  * everything else of their own. https://docs.aws.amazon.com/kms/latest/developerguide/multi-region-keys-overview.html
  */
-import { partitionOf } from '../../../encoding/aws-partitions.ts';
+import { partitionOf } from '../../../primitives/encoding/aws-partitions.ts';
 import { keyArn } from '../arn.ts';
 import { findKey } from '../find-key.ts';
 import { metadataOf } from '../key-metadata.ts';

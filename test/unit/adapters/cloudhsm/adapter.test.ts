@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { cloudhsm } from '../../../../src/adapters/cloudhsm/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import {
   listKeys,
   makeKey,

@@ -13,9 +13,9 @@ import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/m
 import { CKA, CKF, CKK, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Finding, KeyDevice } from '../../../../src/device/adapter.ts';
-import { parametersOf } from '../../../../src/keys/curve.ts';
-import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
-import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
+import { parametersOf } from '../../../../src/primitives/keys/curve.ts';
+import { FINGERPRINT_METHODS } from '../../../../src/primitives/keys/fingerprint.ts';
+import { type KeyRecord, type KeyRef, labelHex, usesIn } from '../../../../src/primitives/keys/key-record.ts';
 import { cloudhsmPersonality } from '../../../../src/simulators/cluster/cloudhsm-personality.ts';
 import { simulatedTool } from '../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { administered, perform } from '../../../support/cloudhsm/cluster-administration.ts';

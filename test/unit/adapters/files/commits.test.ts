@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fileStampOf } from '../../../../src/adapters/files/listed/found-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/adapters/files/listed/result-proof.ts';
-import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import type { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 import { fakeDevice, fakeRecord } from '../../../support/engine/fake-device.ts';
 import { filesDevice } from '../../../support/files/file-actions.ts';
 import { folderOfTest } from '../../../support/runner/test-folders.ts';

@@ -47,7 +47,7 @@ it('a run that waits for a file can be interrupted, and an error of the work is 
 });
 
 function isLockedForOthers(path: string): boolean {
-  const module = new URL('../../../../dist/storage/lock.js', import.meta.url);
+  const module = new URL('../../../../dist/primitives/storage/lock.js', import.meta.url);
   const program = `import("${module}").then(({ tryLock }) => process.stdout.write(String(tryLock(process.argv[1]))))`;
   return String(execFileSync(process.execPath, ['-e', program, `${path}.reencrypted.keyferry-lock`])) === 'null';
 }

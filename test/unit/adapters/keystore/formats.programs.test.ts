@@ -4,10 +4,10 @@ import { createHmac, createPrivateKey, createPublicKey, pbkdf2Sync, randomBytes 
 import { describe, expect, it } from 'vitest';
 import { keysOf } from '../../../../src/adapters/keystore/file-keys.ts';
 import { readKeystore } from '../../../../src/adapters/keystore/read-keystore.ts';
-import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../../../src/encoding/der.ts';
-import { pemBlock } from '../../../../src/encoding/pem.ts';
-import type { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { usesIn } from '../../../../src/keys/key-record.ts';
+import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../../../src/primitives/encoding/der.ts';
+import { pemBlock } from '../../../../src/primitives/encoding/pem.ts';
+import type { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import { usesIn } from '../../../../src/primitives/keys/key-record.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/files/keystore-files.ts';
 
 const folder = keystoreFolder();

@@ -5,9 +5,9 @@ import { chmodSync, mkdirSync, truncateSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Keystore } from '../../../../src/adapters/keystore/keystore.ts';
 import { readKeystore } from '../../../../src/adapters/keystore/read-keystore.ts';
-import { derElement, derInteger, TAG } from '../../../../src/encoding/der.ts';
-import { pemBlock } from '../../../../src/encoding/pem.ts';
-import { labelHex, usesIn } from '../../../../src/keys/key-record.ts';
+import { derElement, derInteger, TAG } from '../../../../src/primitives/encoding/der.ts';
+import { pemBlock } from '../../../../src/primitives/encoding/pem.ts';
+import { labelHex, usesIn } from '../../../../src/primitives/keys/key-record.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../../support/files/keystore-files.ts';
 
 const folder = keystoreFolder();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,

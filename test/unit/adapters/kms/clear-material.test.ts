@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { type ActionCall, type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import { ClearKey } from '../../../../src/keys/clear-key.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import { ClearKey } from '../../../../src/primitives/keys/clear-key.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   createdKey,

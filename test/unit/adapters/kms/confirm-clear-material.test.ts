@@ -2,8 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
-import { ClearKey } from '../../../../src/keys/clear-key.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import { ClearKey } from '../../../../src/primitives/keys/clear-key.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import { createdKey, importInto, openStubbedKms, parametersFor } from '../../../support/kms/kms-device-fixtures.ts';
 

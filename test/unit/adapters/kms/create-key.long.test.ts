@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { type KeyRef, labelText } from '../../../../src/keys/key-record.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import { type KeyRef, labelText } from '../../../../src/primitives/keys/key-record.ts';
 
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRecord } from '../../../../src/keys/key-record.ts';
+import type { KeyRecord } from '../../../../src/primitives/keys/key-record.ts';
 import { ADAPTERS, openDevice } from '../../../support/engine/adapters.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { DroppedConnection } from '../../../../src/simulators/kms/http-messages.ts';
 import type { KmsService } from '../../../../src/simulators/kms/kms-service.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { type KeyDevice, notYet } from '../../../../src/device/adapter.ts';
-import { type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
+import { type KeyRef, labelHex } from '../../../../src/primitives/keys/key-record.ts';
 
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -1,8 +1,8 @@
 /** The key spec of an imported HMAC key follows the hash that its source or the operator names. */
 import { expect, test } from 'vitest';
 import { hmacSpecOfCopy } from '../../../../src/adapters/kms/hmac-keys.ts';
-import { readHash } from '../../../../src/keys/hmac-hash.ts';
-import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
+import { readHash } from '../../../../src/primitives/keys/hmac-hash.ts';
+import type { KeyRecord, KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 
 function secret(bytes: number, fields: Partial<KeyRecord> = {}): KeyRef {

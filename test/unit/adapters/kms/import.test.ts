@@ -2,8 +2,8 @@ import { createHmac, createPublicKey, generateKeyPairSync, type KeyObject, rando
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Finding } from '../../../../src/device/adapter.ts';
-import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
-import { ImportParameters } from '../../../../src/keys/import-parameters.ts';
+import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/primitives/keys/fingerprint.ts';
+import { ImportParameters } from '../../../../src/primitives/keys/import-parameters.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { CreationRecord, KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { create, createdKey, importInto, openKms, sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 import { aKmsService } from '../../../support/kms/kms-service-client.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import type { HttpResponse } from '../../../../src/simulators/kms/kms-service.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -15,8 +15,8 @@ import {
 import { ownTags, sourceDigest, tagProblems } from '../../../../src/adapters/kms/key-tags.ts';
 import type { OperationName } from '../../../../src/adapters/kms/operations.ts';
 import { blobProblem, routeProblem, specForSource, specMismatch } from '../../../../src/adapters/kms/routes.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { labelHex } from '../../../../src/keys/key-record.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import { labelHex } from '../../../../src/primitives/keys/key-record.ts';
 import { sourceKey } from '../../../support/kms/kms-device-fixtures.ts';
 
 const ACCOUNT = 'arn:aws:iam::123456789012';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { sharingNote } from '../../../../src/adapters/kms/differences.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 
 const noteAfter = (answer: object): Promise<string | null> => {
   const call = () => (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));

@@ -2,7 +2,7 @@ import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { keyFileName, type PackedKey, readKeyFile, writeKeyFile } from '../../../../src/adapters/parcel/key-file.ts';
-import { ATTRIBUTE_NAMES, type Locator, labelHex } from '../../../../src/keys/key-record.ts';
+import { ATTRIBUTE_NAMES, type Locator, labelHex } from '../../../../src/primitives/keys/key-record.ts';
 
 const PUBLIC_KEY = createPublicKey(generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey)
   .export({ type: 'spki', format: 'pem' })

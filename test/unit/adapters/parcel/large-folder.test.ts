@@ -6,8 +6,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { newList, sha256Of } from '../../../../src/adapters/parcel/contents.ts';
 import { type PackedKey, writeKeyFile } from '../../../../src/adapters/parcel/key-file.ts';
 import { Parcel } from '../../../../src/adapters/parcel/parcel.ts';
-import { labelHex } from '../../../../src/keys/key-record.ts';
-import { spkiSha256 } from '../../../../src/keys/public-key.ts';
+import { labelHex } from '../../../../src/primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../../src/primitives/keys/public-key.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const KEYS = 900;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash, generateKeyPairSync, privateDecrypt } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { readObjectFile, writeObjectFile } from '../../../../src/adapters/parcel/object-file.ts';
-import { MAX_CONTENT_BYTES, sealContent } from '../../../../src/keys/other-object.ts';
+import { MAX_CONTENT_BYTES, sealContent } from '../../../../src/primitives/keys/other-object.ts';
 
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { type KeyRecord, labelHex, usesIn } from '../../../../src/keys/key-record.ts';
+import { type KeyRecord, labelHex, usesIn } from '../../../../src/primitives/keys/key-record.ts';
 import { listKeys, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 describe.each([

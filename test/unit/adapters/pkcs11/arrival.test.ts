@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import {
   listKeys,

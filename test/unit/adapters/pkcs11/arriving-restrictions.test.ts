@@ -4,8 +4,8 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
-import type { Restrictions } from '../../../../src/keys/restrictions.ts';
+import type { KeyRecord, KeyRef } from '../../../../src/primitives/keys/key-record.ts';
+import type { Restrictions } from '../../../../src/primitives/keys/restrictions.ts';
 import {
   makeKey,
   makeRoute,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { asKeyferryError } from '../../../../src/adapters/pkcs11/module/ckr-errors.ts';
 import { CKR, ckrName } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 
 const converted = (value: number, effect: 'reading' | 'changing' | 'checking') =>
   asKeyferryError(new CryptokiError('C_UnwrapKey', value), { device: 'cluster', operation: 'unwrap it', effect });

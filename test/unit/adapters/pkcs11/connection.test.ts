@@ -10,10 +10,10 @@ import {
   type Handle,
 } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { Secret } from '../../../../src/keys/secret.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
+import { Secret } from '../../../../src/primitives/keys/secret.ts';
+import { RefusedPins } from '../../../../src/primitives/storage/refused-pins.ts';
 import { type DirectCryptoki, inPromises } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
-import { RefusedPins } from '../../../../src/storage/refused-pins.ts';
 import { aModule, makeAes, USER_PIN } from '../../../support/pkcs11/cryptoki-module.ts';
 import { template } from '../../../support/pkcs11/cryptoki-templates.ts';
 import {

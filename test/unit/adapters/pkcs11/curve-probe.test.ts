@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { curveOfParameters } from '../../../../src/keys/curve.ts';
-import type { NamedCurve } from '../../../../src/keys/key-record.ts';
+import { curveOfParameters } from '../../../../src/primitives/keys/curve.ts';
+import type { NamedCurve } from '../../../../src/primitives/keys/key-record.ts';
 import { listKeys, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Pkcs11Device } from '../../../../src/adapters/pkcs11/device.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import {
   makeKey,
   makeRoute,

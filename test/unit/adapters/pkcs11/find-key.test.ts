@@ -1,7 +1,7 @@
 /** find-key accepts the spellings in which people and other programs write the name of a key. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ObjectIndex } from '../../../../src/adapters/pkcs11/objects/object-index.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { makeKey, openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const ID = 'c68b5f84';

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { forkHost, forkHostAhead } from '../../../../src/adapters/pkcs11/host/fork-host.ts';
-import { hideFromPrograms } from '../../../../src/storage/program-environment.ts';
+import { hideFromPrograms } from '../../../../src/primitives/storage/program-environment.ts';
 
 /** Returns a list that gets every process which the test starts. */
 function watchProcesses(): readonly ChildProcess[] {

@@ -2,7 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Attribute, CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { type KeyAttributes, type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
+import {
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyRef,
+  labelHex,
+} from '../../../../src/primitives/keys/key-record.ts';
 import { openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const has = (template: readonly Attribute[], attribute: number): boolean =>

@@ -9,8 +9,8 @@ import { CKA, CKF_MECHANISM, CKM, CKR } from '../../../../src/adapters/pkcs11/mo
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { encodeTemplate } from '../../../../src/adapters/pkcs11/module/nested-template.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
+import type { WrappedKey } from '../../../../src/primitives/keys/wrapped-key.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { ECDSA_MECHANISMS, mechanismsWithout } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import type { Personality } from '../../../../src/simulators/pkcs11/personality.ts';

@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError, type Handle } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { CURVES } from '../../../../src/keys/key-record.ts';
+import { CURVES } from '../../../../src/primitives/keys/key-record.ts';
 import type { DirectCryptoki } from '../../../../src/simulators/pkcs11/direct-cryptoki.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { makeKey, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';

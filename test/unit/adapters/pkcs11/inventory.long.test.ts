@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKK, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import {
   listKeys,

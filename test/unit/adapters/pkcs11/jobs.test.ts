@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { MOVE_ACTION_SPECS, READ_ACTIONS } from '../../../../src/adapters/pkcs11/actions/actions.ts';
 import { PKCS11_ACTION_SPECS } from '../../../../src/adapters/pkcs11/jobs/jobs.ts';
+import { adaptersNamed } from '../../../../src/operations/project/read-devices.ts';
 import { actionsIn } from '../../../../src/playbook/actions.ts';
 import { fromJson } from '../../../../src/playbook/source-tree.ts';
-import { adaptersNamed } from '../../../../src/session/project/read-devices.ts';
 
 test('the core knows which actions only read, also those of jobs', () => {
   const reading = Object.values(PKCS11_ACTION_SPECS).filter(({ effect }) => effect === 'read');

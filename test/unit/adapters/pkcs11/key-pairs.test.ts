@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { ActionCall, KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { listKeys, openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 

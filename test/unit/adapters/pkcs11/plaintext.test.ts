@@ -11,8 +11,8 @@ import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
 import { CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import { ClearKey } from '../../../../src/keys/clear-key.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import { ClearKey } from '../../../../src/primitives/keys/clear-key.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { listKeys, makeKey, openSimulated, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { folderOfFile } from '../../../support/runner/test-folders.ts';
 

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { openStubbed, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   importWrapper,

@@ -5,8 +5,8 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKF_MECHANISM, CKM } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
-import { spkiSha256 } from '../../../../src/keys/public-key.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../../src/primitives/keys/public-key.ts';
 import { GENERIC_MECHANISMS } from '../../../../src/simulators/pkcs11/mechanism-table.ts';
 import { listKeys, makeKey, openStubbed, SALT, type StubOptions } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';

@@ -6,8 +6,8 @@ import { describe, expect, it } from 'vitest';
 import { CKA, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import type { Expectation, KeyDevice } from '../../../../src/device/adapter.ts';
-import type { Fingerprint } from '../../../../src/keys/fingerprint.ts';
-import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
+import type { Fingerprint } from '../../../../src/primitives/keys/fingerprint.ts';
+import type { KeyRecord, KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { secretKey } from '../../../support/pkcs11/cryptoki-templates.ts';
 import {
   listKeys,

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { CKA } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { makeKey, openStubbed, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 
 const LABELS = ['one', 'two', 'three'];

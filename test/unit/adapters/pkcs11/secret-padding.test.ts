@@ -4,7 +4,7 @@ import { CLOUDHSM_PROFILE } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { boolAttribute, ulongAttribute } from '../../../../src/adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import type { WrappedKey } from '../../../../src/keys/wrapped-key.ts';
+import type { WrappedKey } from '../../../../src/primitives/keys/wrapped-key.ts';
 import {
   listKeys,
   makeKey,

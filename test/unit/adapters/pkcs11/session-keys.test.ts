@@ -5,8 +5,8 @@ import { lunaClassic } from '../../../../src/adapters/luna-classic/adapter.ts';
 import { CKA, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import { CryptokiError } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { wrapBlocks } from '../../../../src/adapters/pkcs11/probes/key-wrap-format.ts';
-import { FINGERPRINT_METHODS } from '../../../../src/keys/fingerprint.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import { FINGERPRINT_METHODS } from '../../../../src/primitives/keys/fingerprint.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import {
   listKeys,
   makeKey,

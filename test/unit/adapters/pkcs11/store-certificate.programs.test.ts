@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { CKA, CKO } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { CertificateAuthority } from '../../../support/migration/certificate-authority.ts';
 import { openStubbed } from '../../../support/pkcs11/pkcs11-devices.ts';
 import { makeSigningPair } from '../../../support/pkcs11/pkcs11-private-keys.ts';

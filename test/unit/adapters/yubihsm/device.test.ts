@@ -2,8 +2,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { ConnectorFailure } from '../../../../src/adapters/yubihsm/connector/connector.ts';
 import { COMMAND } from '../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { InventoryQuery, KeyDevice } from '../../../../src/device/adapter.ts';
-import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/keys/fingerprint.ts';
-import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
+import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/primitives/keys/fingerprint.ts';
+import type { KeyRecord, KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { listKeys as listObjects, SALT } from '../../../support/pkcs11/pkcs11-devices.ts';
 import {
   type FixtureOptions,

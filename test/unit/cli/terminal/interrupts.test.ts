@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { createInterrupts } from '../../../../src/cli/terminal/interrupts.ts';
-import { Interruption } from '../../../../src/errors/interruption.ts';
+import { Interruption } from '../../../../src/primitives/errors/interruption.ts';
 
 function aRun() {
   const calls: string[] = [];

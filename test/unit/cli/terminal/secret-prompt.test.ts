@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { createInterrupts } from '../../../../src/cli/terminal/interrupts.ts';
 import { promptSecret } from '../../../../src/cli/terminal/secret-prompt.ts';
-import { Interruption } from '../../../../src/errors/interruption.ts';
+import { Interruption } from '../../../../src/primitives/errors/interruption.ts';
 import { aTerminal } from '../../../support/cli/terminal-input.ts';
 
 const interrupts = () => createInterrupts(() => undefined);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { createStyles } from '../../../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../../../src/cli/views/failure-view.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 
 const plain = createStyles(false);
 

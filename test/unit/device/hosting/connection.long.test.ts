@@ -12,7 +12,7 @@ import {
   type RemoteProcess,
 } from '../../../../src/device/hosting/frames.ts';
 import { serveConnection } from '../../../../src/device/hosting/serve-connection.ts';
-import { isAlive, processIdentityOf } from '../../../../src/storage/process-mark.ts';
+import { isAlive, processIdentityOf } from '../../../../src/primitives/storage/process-mark.ts';
 
 const GREETING: Greeting = { version: '1.2.3', node: '20.0.0', uptime: 5, process: ownProcess() };
 

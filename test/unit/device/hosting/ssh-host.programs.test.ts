@@ -5,7 +5,7 @@ import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SshHost } from '../../../../src/device/hosting/ssh-host.ts';
-import { Secret } from '../../../../src/keys/secret.ts';
+import { Secret } from '../../../../src/primitives/keys/secret.ts';
 import { REPOSITORY } from '../../../support/cli/built-cli.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 

@@ -4,10 +4,10 @@ import { ActingDevice } from '../../../../src/device/kit/acting-device.ts';
 import { actionsOver, block, done, type Source, specsOf, tableOf } from '../../../../src/device/kit/action.ts';
 import { artifact, label, optionalKey } from '../../../../src/device/kit/arguments.ts';
 import { isLater } from '../../../../src/device/kit/check-arguments.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
-import { isWrappedKey } from '../../../../src/keys/wrapped-key.ts';
-import { object, optional, withDefault } from '../../../../src/schema/shape.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import { type KeyRef, labelHex } from '../../../../src/primitives/keys/key-record.ts';
+import { isWrappedKey } from '../../../../src/primitives/keys/wrapped-key.ts';
+import { object, optional, withDefault } from '../../../../src/primitives/schema/shape.ts';
 
 class Shelf {
   readonly calls: string[] = [];

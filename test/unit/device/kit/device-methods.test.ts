@@ -6,7 +6,7 @@ import { administeredDevice } from '../../../../src/adapters/cloudhsm/admin/admi
 import { openHostedDevice } from '../../../../src/adapters/pkcs11/host/hosted-device.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { methodsOf } from '../../../../src/device/kit/device-methods.ts';
-import { Secret } from '../../../../src/keys/secret.ts';
+import { Secret } from '../../../../src/primitives/keys/secret.ts';
 import { hangingDevice } from '../../../../src/simulators/pkcs11/hanging-module.ts';
 import { fakeDevice } from '../../../support/engine/fake-device.ts';
 import { PLAIN_PROFILE } from '../../../support/hosts/host-profile.ts';

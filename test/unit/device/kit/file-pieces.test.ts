@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { EncryptsData } from '../../../../src/device/abilities.ts';
 import { cryptPiece, NO_BYTES, type PieceRequest } from '../../../../src/device/kit/file-pieces.ts';
-import type { KeyRef } from '../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
 import { folderOfFile } from '../../../support/runner/test-folders.ts';
 
 const [KEY, IV, CONTENT] = [randomBytes(32), randomBytes(16), randomBytes(90)];

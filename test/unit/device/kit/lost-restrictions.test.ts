@@ -7,9 +7,9 @@ import { actionsOver, done, note, tableOf } from '../../../../src/device/kit/act
 import { key } from '../../../../src/device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../../src/device/kit/create-object.ts';
 import { allowLost } from '../../../../src/device/kit/lost-restrictions.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import type { KeyRecord, KeyRef } from '../../../../src/keys/key-record.ts';
-import { object } from '../../../../src/schema/shape.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRecord, KeyRef } from '../../../../src/primitives/keys/key-record.ts';
+import { object } from '../../../../src/primitives/schema/shape.ts';
 import { ADAPTERS } from '../../../support/engine/adapters.ts';
 import { filesDevice } from '../../../support/files/file-actions.ts';
 

@@ -8,9 +8,14 @@ import { exportPublicKeyBy } from '../../../../src/device/kit/export-public-key.
 import { findKeysBy } from '../../../../src/device/kit/find-keys.ts';
 import { getAttributesBy } from '../../../../src/device/kit/get-attributes.ts';
 import { requireAttributeBy } from '../../../../src/device/kit/require-attribute.ts';
-import type { ErrorCode } from '../../../../src/errors/codes.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
-import { type KeyAttributes, type KeyRecord, type KeyRef, labelHex } from '../../../../src/keys/key-record.ts';
+import type { ErrorCode } from '../../../../src/primitives/errors/codes.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
+import {
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyRef,
+  labelHex,
+} from '../../../../src/primitives/keys/key-record.ts';
 
 interface Box {
   readonly keys: readonly KeyRecord[];

@@ -7,7 +7,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { CLOUDHSM_CKM } from '../../../../src/adapters/cloudhsm/profile.ts';
 import { CKA, CKG, CKM, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { Mechanism } from '../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { parametersOf, spkiFromPoint } from '../../../../src/keys/curve.ts';
+import { parametersOf, spkiFromPoint } from '../../../../src/primitives/keys/curve.ts';
 import {
   aCluster,
   type Client,

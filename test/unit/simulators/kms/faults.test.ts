@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { valueProblem } from '../../../../src/schema/check-value.ts';
+import { valueProblem } from '../../../../src/primitives/schema/check-value.ts';
 import { KMS_FAULTS_SHAPE, type KmsFault, readKmsFaults } from '../../../../src/simulators/kms/faults.ts';
 import { DroppedConnection } from '../../../../src/simulators/kms/http-messages.ts';
 import { createdKey, openKms } from '../../../support/kms/kms-device-fixtures.ts';

@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { CKK, CKM, CKO, CKR } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { unwrapKw, unwrapKwPkcs5, unwrapKwp, wrapKw, wrapKwPkcs5, wrapKwp } from '../../../../src/keys/aes-key-wrap.ts';
+import {
+  unwrapKw,
+  unwrapKwPkcs5,
+  unwrapKwp,
+  wrapKw,
+  wrapKwPkcs5,
+  wrapKwp,
+} from '../../../../src/primitives/keys/aes-key-wrap.ts';
 import { cmac } from '../../../../src/simulators/pkcs11/block-cipher.ts';
 import { aModule, makeAes, makeRsa, oaep } from '../../../support/pkcs11/cryptoki-module.ts';
 import { slowRefusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CKA, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 import { GENERIC_PERSONALITY, type TokenPersonality } from '../../../../src/simulators/pkcs11/personality.ts';
 import { aModule, makeAes, makeRsa, shown, USER_PIN } from '../../../support/pkcs11/cryptoki-module.ts';
 import { refusalOf, template } from '../../../support/pkcs11/cryptoki-templates.ts';

@@ -3,7 +3,7 @@ import { chmodSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { CKA, CKF, CKR, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
-import { KeyferryError } from '../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
 import { StateFile } from '../../../../src/simulators/state-file.ts';
 import { aModule, type ModuleUnderTest, makeAes, makeRsa, shown } from '../../../support/pkcs11/cryptoki-module.ts';

@@ -8,8 +8,8 @@
 import { ABSENT, applied, blocks, done } from '../../../../device/kit/action.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
 import { changes } from '../../../../device/kit/predictions.ts';
-import type { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import { object, optional, path } from '../../../../schema/shape.ts';
+import type { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import { object, optional, path } from '../../../../primitives/schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { endText, type ListedToken, registrationAt, tokenOfSession } from '../officer-session.ts';
 import {

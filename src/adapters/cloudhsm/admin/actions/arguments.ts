@@ -4,9 +4,9 @@
  */
 import type { Finding } from '../../../../device/adapter.ts';
 import { note } from '../../../../device/kit/action.ts';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import type { Secret } from '../../../../keys/secret.ts';
-import { optional, path, required, withDefault } from '../../../../schema/shape.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import type { Secret } from '../../../../primitives/keys/secret.ts';
+import { optional, path, required, withDefault } from '../../../../primitives/schema/shape.ts';
 import type { ToolRole } from '../admin-tool.ts';
 import type { Administration } from '../administration.ts';
 import type { SessionChange } from '../officer-session.ts';

@@ -7,8 +7,8 @@
 import type { OutputSpec } from '../../../../device/action-spec.ts';
 import { block, done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import { object, optional } from '../../../../schema/shape.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import { object, optional } from '../../../../primitives/schema/shape.ts';
 import { adminAction } from '../administration.ts';
 
 const text = (description: string): OutputSpec => ({ type: 'string', lifetime: 'run', description });

@@ -7,8 +7,8 @@
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { changes } from '../../../../device/kit/predictions.ts';
-import { Secret } from '../../../../keys/secret.ts';
-import { object, optional } from '../../../../schema/shape.ts';
+import { Secret } from '../../../../primitives/keys/secret.ts';
+import { object, optional } from '../../../../primitives/schema/shape.ts';
 import { sameUser } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { activeToken, changeInSession, reconcileInSession } from '../officer-session.ts';

@@ -6,7 +6,7 @@
 import type { Expectation, Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { creates } from '../../../../device/kit/predictions.ts';
-import { object } from '../../../../schema/shape.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, reconcileInSession } from '../officer-session.ts';
 import { approval, checkPassword, newPassword, role, type UserArguments, userChange, username } from './arguments.ts';

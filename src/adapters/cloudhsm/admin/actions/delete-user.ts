@@ -3,7 +3,7 @@
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
 import { destroys } from '../../../../device/kit/predictions.ts';
-import { object } from '../../../../schema/shape.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { activeToken, changeInSession, reconcileInSession } from '../officer-session.ts';
 import { approval, missingUser, role, type UserArguments, userChange, username } from './arguments.ts';

@@ -2,7 +2,7 @@
 
 import { done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { object } from '../../../../schema/shape.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { adminAction } from '../administration.ts';
 
 export const keyInfo = adminAction({

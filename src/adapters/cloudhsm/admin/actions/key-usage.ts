@@ -4,8 +4,8 @@
  */
 
 import { usageActions } from '../../../../device/kit/usage-actions.ts';
-import { afterChange } from '../../../../errors/keyferry-error.ts';
-import { inWords, type KeyAttributes, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
+import { afterChange } from '../../../../primitives/errors/keyferry-error.ts';
+import { inWords, type KeyAttributes, USAGE_ATTRIBUTES } from '../../../../primitives/keys/key-record.ts';
 import type { ToolKey } from '../admin-tool.ts';
 import type { Administration } from '../administration.ts';
 

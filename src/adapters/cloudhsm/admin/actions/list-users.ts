@@ -1,7 +1,7 @@
 /** list-users lists the users of the cluster. It needs no login. */
 
 import { done } from '../../../../device/kit/action.ts';
-import { object } from '../../../../schema/shape.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { adminAction } from '../administration.ts';
 
 export const listUsers = adminAction({

@@ -2,7 +2,7 @@
 
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
 import { changes } from '../../../../device/kit/predictions.ts';
-import { object, optional, path, required } from '../../../../schema/shape.ts';
+import { object, optional, path, required } from '../../../../primitives/schema/shape.ts';
 import { type Administration, adminAction } from '../administration.ts';
 
 const hasQuorumKey = async (admin: Administration): Promise<boolean> =>

@@ -5,7 +5,7 @@
 
 import type { ActionResult, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../../device/kit/action.ts';
-import { inWords, type KeyRef, labelHex } from '../../../../keys/key-record.ts';
+import { inWords, type KeyRef, labelHex } from '../../../../primitives/keys/key-record.ts';
 import {
   attributeFinding,
   type ChangeArguments,

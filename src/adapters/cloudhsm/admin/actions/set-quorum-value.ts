@@ -6,7 +6,7 @@
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../../device/kit/action.ts';
 import { changes } from '../../../../device/kit/predictions.ts';
-import { object, required } from '../../../../schema/shape.ts';
+import { object, required } from '../../../../primitives/schema/shape.ts';
 import { isFields } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';

@@ -6,10 +6,10 @@
 import type { Reconciliation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { afterChange } from '../../../../errors/keyferry-error.ts';
-import type { KeyRef } from '../../../../keys/key-record.ts';
-import { inWords } from '../../../../keys/key-record.ts';
-import { object } from '../../../../schema/shape.ts';
+import { afterChange } from '../../../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../../primitives/keys/key-record.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { sameUser, type ToolKey } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 import { changeInSession, reconcileInSession, type SessionChange } from '../officer-session.ts';

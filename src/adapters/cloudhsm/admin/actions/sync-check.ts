@@ -6,7 +6,7 @@
 
 import { ABSENT, applied, blocks, done, note } from '../../../../device/kit/action.ts';
 import { changes } from '../../../../device/kit/predictions.ts';
-import { object, optional, withDefault } from '../../../../schema/shape.ts';
+import { object, optional, withDefault } from '../../../../primitives/schema/shape.ts';
 import { ToolRefusal } from '../admin-tool.ts';
 import { type Administration, adminAction } from '../administration.ts';
 

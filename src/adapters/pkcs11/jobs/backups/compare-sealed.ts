@@ -7,16 +7,21 @@
 
 import { block, done, note } from '../../../../device/kit/action.ts';
 import { artifact, key, optionalKey } from '../../../../device/kit/arguments.ts';
-import { type Fingerprint, fingerprintOf, PROBE_MESSAGE, sameFingerprint } from '../../../../keys/fingerprint.ts';
-import type { KeyRef } from '../../../../keys/key-record.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import {
+  type Fingerprint,
+  fingerprintOf,
+  PROBE_MESSAGE,
+  sameFingerprint,
+} from '../../../../primitives/keys/fingerprint.ts';
+import type { KeyRef } from '../../../../primitives/keys/key-record.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
 import {
   answerFor,
   isSealedFingerprint,
   SEALING,
   type SealedFingerprint,
-} from '../../../../keys/sealed-fingerprint.ts';
-import { object } from '../../../../schema/shape.ts';
+} from '../../../../primitives/keys/sealed-fingerprint.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { wrappingFacts } from '../../actions/wrap-key.ts';
 import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';

@@ -6,9 +6,9 @@
 
 import { ABSENT, done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../keys/backup-mark.ts';
-import { inWords, type Locator, USAGE_ATTRIBUTES } from '../../../../keys/key-record.ts';
-import { object } from '../../../../schema/shape.ts';
+import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../primitives/keys/backup-mark.ts';
+import { inWords, type Locator, USAGE_ATTRIBUTES } from '../../../../primitives/keys/key-record.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { bytesOf } from '../../module/attribute-codec.ts';
 import { hadNoEffect, isUnexplained } from '../../module/ckr-errors.ts';
 import { CKA } from '../../module/constants.ts';

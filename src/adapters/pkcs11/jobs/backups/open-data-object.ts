@@ -4,10 +4,15 @@
  */
 import { block, done } from '../../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../../keys/key-record.ts';
-import { isSealedContent, objectInWords, openContent, type SealedContent } from '../../../../keys/other-object.ts';
-import { SEALING } from '../../../../keys/sealed-fingerprint.ts';
-import { object } from '../../../../schema/shape.ts';
+import type { KeyRef } from '../../../../primitives/keys/key-record.ts';
+import {
+  isSealedContent,
+  objectInWords,
+  openContent,
+  type SealedContent,
+} from '../../../../primitives/keys/other-object.ts';
+import { SEALING } from '../../../../primitives/keys/sealed-fingerprint.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import { contentOf, exportDataObject } from '../../actions/export-object.ts';
 import { otherContent } from '../../actions/import-object.ts';
 import { wrappingFacts } from '../../actions/wrap-key.ts';

@@ -6,11 +6,11 @@
 
 import { done } from '../../../../device/kit/action.ts';
 import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
-import { sameFingerprint } from '../../../../keys/fingerprint.ts';
-import { inWords } from '../../../../keys/key-record.ts';
-import { spkiFromPem } from '../../../../keys/public-key.ts';
-import { isWrappedKey } from '../../../../keys/wrapped-key.ts';
-import { type ArgsOf, object, optional } from '../../../../schema/shape.ts';
+import { sameFingerprint } from '../../../../primitives/keys/fingerprint.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
+import { spkiFromPem } from '../../../../primitives/keys/public-key.ts';
+import { isWrappedKey } from '../../../../primitives/keys/wrapped-key.ts';
+import { type ArgsOf, object, optional } from '../../../../primitives/schema/shape.ts';
 import { arrivingAttributes, mechanismFor, unwrapBlocks } from '../../actions/unwrap-key.ts';
 import { wrappingFacts } from '../../actions/wrap-key.ts';
 import { boolAttribute } from '../../module/attribute-codec.ts';

@@ -5,10 +5,10 @@
 
 import { done } from '../../../../device/kit/action.ts';
 import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
-import { isForPlaces, placeValues } from '../../../../keys/place-values.ts';
-import { isPublicKey, spkiFromPem } from '../../../../keys/public-key.ts';
-import type { WrappedKey } from '../../../../keys/wrapped-key.ts';
-import { object, required } from '../../../../schema/shape.ts';
+import { isForPlaces, placeValues } from '../../../../primitives/keys/place-values.ts';
+import { isPublicKey, spkiFromPem } from '../../../../primitives/keys/public-key.ts';
+import type { WrappedKey } from '../../../../primitives/keys/wrapped-key.ts';
+import { object, required } from '../../../../primitives/schema/shape.ts';
 import { previewWrap, wrapUnder } from '../../actions/wrap-key.ts';
 import { pkcs11Action } from '../../token.ts';
 import { withPublicKey } from '../data/rewrap-key.ts';

@@ -2,7 +2,7 @@
  * Computes the AES key wraps for data keys in plaintext. Most devices offer these only for keys, and only for some
  * lengths and paddings. So the device encrypts or decrypts the single blocks, if the key may do that.
  */
-import { withoutPadding } from '../../../../formats/encrypted-data/data-cipher.ts';
+import { withoutPadding } from '../../../../primitives/formats/encrypted-data/data-cipher.ts';
 import { CKM } from '../../module/constants.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { unwrapBlocks, wrapBlocks } from '../../probes/key-wrap-format.ts';

@@ -7,7 +7,7 @@
 import type { CryptRequest, CryptResult } from '../../../../device/adapter.ts';
 import { allOf } from '../../../../device/in-parallel.ts';
 import { bulkBytes, discardBytes } from '../../../../device/kit/bulk-bytes.ts';
-import { DATA_CIPHERS, GCM_TAG_BYTES } from '../../../../formats/encrypted-data/data-cipher.ts';
+import { DATA_CIPHERS, GCM_TAG_BYTES } from '../../../../primitives/formats/encrypted-data/data-cipher.ts';
 import { isUnexplained } from '../../module/ckr-errors.ts';
 import { confirmed } from '../../module/confirmed-failure.ts';
 import { CKM, CKR, ckrName } from '../../module/constants.ts';

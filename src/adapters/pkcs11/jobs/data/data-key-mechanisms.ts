@@ -4,9 +4,9 @@
  * RSA-OAEP, wrap-probe.ts has done that when the device was opened.
  */
 import { createCipheriv } from 'node:crypto';
-import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../formats/encrypted-data/data-key.ts';
-import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../keys/fingerprint.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import { type DataKeyAlgorithmName, dataKeyAlgorithm } from '../../../../primitives/formats/encrypted-data/data-key.ts';
+import { PROBE_BLOCKS, PROBE_SESSION_KEY } from '../../../../primitives/keys/fingerprint.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
 import type { ResolvedWrap } from '../../abilities.ts';
 import { boolAttribute, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKM } from '../../module/constants.ts';

@@ -7,12 +7,12 @@
 import type { Finding } from '../../../../device/adapter.ts';
 import { blocks, done } from '../../../../device/kit/action.ts';
 import { CHECK_REWRAP, REWRAP_KEY } from '../../../../device/kit/kek-contract.ts';
-import { possibleDataKeys } from '../../../../formats/encrypted-data/data-key.ts';
-import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../../keys/fingerprint.ts';
-import { inWords } from '../../../../keys/key-record.ts';
-import { spkiFromPem } from '../../../../keys/public-key.ts';
-import type { WrappedKey } from '../../../../keys/wrapped-key.ts';
-import type { ArgsOf } from '../../../../schema/shape.ts';
+import { possibleDataKeys } from '../../../../primitives/formats/encrypted-data/data-key.ts';
+import { type Fingerprint, type FingerprintMethod, sameFingerprint } from '../../../../primitives/keys/fingerprint.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
+import { spkiFromPem } from '../../../../primitives/keys/public-key.ts';
+import type { WrappedKey } from '../../../../primitives/keys/wrapped-key.ts';
+import type { ArgsOf } from '../../../../primitives/schema/shape.ts';
 import { wrappingFacts } from '../../actions/wrap-key.ts';
 import { boolAttribute, bytesOf, ckkOf, hexOf, sessionKeyTemplate } from '../../module/attribute-codec.ts';
 import { isUndecryptable, isUnexplained } from '../../module/ckr-errors.ts';

@@ -6,7 +6,7 @@
  */
 import { constants, generateKeyPair, privateDecrypt, publicEncrypt } from 'node:crypto';
 import { promisify } from 'node:util';
-import type { ClearKey } from '../../../../keys/clear-key.ts';
+import type { ClearKey } from '../../../../primitives/keys/clear-key.ts';
 import type { ResolvedWrap } from '../../abilities.ts';
 import { CKR } from '../../module/constants.ts';
 import { CryptokiError, type Handle } from '../../module/cryptoki.ts';

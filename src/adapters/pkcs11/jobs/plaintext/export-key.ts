@@ -12,9 +12,9 @@ import {
   type ClearKeyType,
   fingerprintClearKey,
   isClearMethod,
-} from '../../../../keys/clear-key.ts';
-import { inWords, type KeyRef, usageOf } from '../../../../keys/key-record.ts';
-import { object } from '../../../../schema/shape.ts';
+} from '../../../../primitives/keys/clear-key.ts';
+import { inWords, type KeyRef, usageOf } from '../../../../primitives/keys/key-record.ts';
+import { object } from '../../../../primitives/schema/shape.ts';
 import type { KeyFacts } from '../../objects/key-facts.ts';
 import { whyNotExportable } from '../../objects/key-record.ts';
 import { locate } from '../../objects/locate.ts';

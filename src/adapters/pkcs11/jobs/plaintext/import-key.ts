@@ -9,7 +9,7 @@ import { block, blocksOnError, done, note, type Source } from '../../../../devic
 import { attributes, optionalArtifact, optionalKey } from '../../../../device/kit/arguments.ts';
 import { isLater } from '../../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../../device/kit/create-object.ts';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
 import {
   CLEAR_KEY_TYPES,
   type ClearKey,
@@ -18,10 +18,10 @@ import {
   checkValueOfClearKey,
   fingerprintClearKey,
   isClearKey,
-} from '../../../../keys/clear-key.ts';
-import { inWords, type KeyAttributes, keyAttributes, labelHex } from '../../../../keys/key-record.ts';
-import { addTo } from '../../../../lists-by-key.ts';
-import { type LastingArgsOf, object, optional, path } from '../../../../schema/shape.ts';
+} from '../../../../primitives/keys/clear-key.ts';
+import { inWords, type KeyAttributes, keyAttributes, labelHex } from '../../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../../primitives/lists-by-key.ts';
+import { type LastingArgsOf, object, optional, path } from '../../../../primitives/schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,

@@ -1,10 +1,10 @@
 /** Reads a file that holds a key in plaintext, and checks what is in it. */
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import { checkClearKey } from '../../../../keys/check-clear-key.ts';
-import { ClearKey, type ClearKeyType } from '../../../../keys/clear-key.ts';
-import { systemReason } from '../../../../storage/read-file.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import { checkClearKey } from '../../../../primitives/keys/check-clear-key.ts';
+import { ClearKey, type ClearKeyType } from '../../../../primitives/keys/clear-key.ts';
+import { systemReason } from '../../../../primitives/storage/read-file.ts';
 
 /** A larger file cannot hold a key, in whatever text format. */
 const LARGEST_BYTES = 4096;

@@ -5,8 +5,8 @@
  */
 
 import { inParallel } from '../../../../device/in-parallel.ts';
-import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../../keys/clear-key.ts';
-import { addTo } from '../../../../lists-by-key.ts';
+import { type ClearKey, type ClearMethod, fingerprintClearKey } from '../../../../primitives/keys/clear-key.ts';
+import { addTo } from '../../../../primitives/lists-by-key.ts';
 import { isGone } from '../../module/ckr-errors.ts';
 import type { Handle } from '../../module/cryptoki.ts';
 import { isStill } from '../../objects/locate.ts';

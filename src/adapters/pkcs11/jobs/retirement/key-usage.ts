@@ -1,9 +1,9 @@
 /** Switches the uses of a key off and on through PKCS#11, all of them in one call. */
 
 import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import type { KeyAttributes } from '../../../../keys/key-record.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import type { KeyAttributes } from '../../../../primitives/keys/key-record.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
 import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
 import { factsToChange, findByName, findInIndex, lookRepeatedly } from '../../objects/locate.ts';
 import type { Token } from '../../token.ts';

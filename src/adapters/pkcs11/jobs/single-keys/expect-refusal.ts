@@ -7,8 +7,8 @@
 
 import { block, done } from '../../../../device/kit/action.ts';
 import { key, mechanism } from '../../../../device/kit/arguments.ts';
-import { inWords } from '../../../../keys/key-record.ts';
-import { object, required } from '../../../../schema/shape.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
+import { object, required } from '../../../../primitives/schema/shape.ts';
 import { boolAttribute, CKA_OF, ulongAttribute } from '../../module/attribute-codec.ts';
 import { CKA, CKM, CKR, ckrName } from '../../module/constants.ts';
 import { CryptokiError, type Handle } from '../../module/cryptoki.ts';

@@ -5,11 +5,11 @@
 
 import { block, done } from '../../../../device/kit/action.ts';
 import { FIND_KEY } from '../../../../device/kit/kek-contract.ts';
-import { KeyferryError } from '../../../../errors/keyferry-error.ts';
-import { opensBackup, withoutBackupMark } from '../../../../keys/backup-mark.ts';
-import { formsOfKey, formsOfName } from '../../../../keys/key-name.ts';
-import { inWords, labelHex } from '../../../../keys/key-record.ts';
-import { addTo } from '../../../../lists-by-key.ts';
+import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
+import { opensBackup, withoutBackupMark } from '../../../../primitives/keys/backup-mark.ts';
+import { formsOfKey, formsOfName } from '../../../../primitives/keys/key-name.ts';
+import { inWords, labelHex } from '../../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../../primitives/lists-by-key.ts';
 import { type IndexMark, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
 import { pkcs11Action, type Token } from '../../token.ts';
 

@@ -1,6 +1,6 @@
 /** get-attributes for PKCS#11 tokens. */
 import { getAttributesBy } from '../../../../device/kit/get-attributes.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
 import { recordOf } from '../../objects/key-record.ts';
 import { locate } from '../../objects/locate.ts';
 import { checkValue } from '../../operations/fingerprints.ts';

@@ -6,7 +6,7 @@
 import type { ActionResult, Finding, Violation } from '../../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done } from '../../../../device/kit/action.ts';
 import { key, permanent } from '../../../../device/kit/arguments.ts';
-import { useOf } from '../../../../keys/attribute-change.ts';
+import { useOf } from '../../../../primitives/keys/attribute-change.ts';
 import {
   attributeFromKebab,
   inWords,
@@ -14,8 +14,8 @@ import {
   kebabName,
   labelHex,
   USAGE_ATTRIBUTES,
-} from '../../../../keys/key-record.ts';
-import { type ArgsOf, object, optional, required } from '../../../../schema/shape.ts';
+} from '../../../../primitives/keys/key-record.ts';
+import { type ArgsOf, object, optional, required } from '../../../../primitives/schema/shape.ts';
 import { boolAttribute, boolOf, bytesOf, CKA_OF } from '../../module/attribute-codec.ts';
 import { CKA } from '../../module/constants.ts';
 import type { Attribute, Handle } from '../../module/cryptoki.ts';

@@ -5,7 +5,7 @@
 
 import { ABSENT, block } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { object, required } from '../../../../schema/shape.ts';
+import { object, required } from '../../../../primitives/schema/shape.ts';
 import { pkcs11Action } from '../../token.ts';
 
 const NO_USERS = 'keyferry can share keys only on a CloudHSM cluster';

@@ -5,8 +5,8 @@
  */
 import type { Finding } from '../../../../device/adapter.ts';
 import { note } from '../../../../device/kit/action.ts';
-import { lossesIn } from '../../../../keys/allowed-losses.ts';
-import type { KeyAttributes, Usage } from '../../../../keys/key-record.ts';
+import { lossesIn } from '../../../../primitives/keys/allowed-losses.ts';
+import type { KeyAttributes, Usage } from '../../../../primitives/keys/key-record.ts';
 import type { Token } from '../../token.ts';
 
 export interface IdleChoice {

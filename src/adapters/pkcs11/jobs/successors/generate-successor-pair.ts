@@ -16,10 +16,18 @@ import {
   RENAME,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
-import { impossibleUses } from '../../../../keys/idle-uses.ts';
-import { CURVES, inWords, keyAttributes, labelHex, type Usage, usageOf, usesIn } from '../../../../keys/key-record.ts';
-import { spkiSha256 } from '../../../../keys/public-key.ts';
-import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
+import { impossibleUses } from '../../../../primitives/keys/idle-uses.ts';
+import {
+  CURVES,
+  inWords,
+  keyAttributes,
+  labelHex,
+  type Usage,
+  usageOf,
+  usesIn,
+} from '../../../../primitives/keys/key-record.ts';
+import { spkiSha256 } from '../../../../primitives/keys/public-key.ts';
+import { type LastingArgsOf, object } from '../../../../primitives/schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,

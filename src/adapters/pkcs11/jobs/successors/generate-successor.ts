@@ -16,11 +16,11 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
-import { impossibleUses } from '../../../../keys/idle-uses.ts';
-import type { KeyRef } from '../../../../keys/key-record.ts';
-import { inWords, type Usage, usesIn } from '../../../../keys/key-record.ts';
-import { addTo } from '../../../../lists-by-key.ts';
-import { type LastingArgsOf, object } from '../../../../schema/shape.ts';
+import { impossibleUses } from '../../../../primitives/keys/idle-uses.ts';
+import type { KeyRef } from '../../../../primitives/keys/key-record.ts';
+import { inWords, type Usage, usesIn } from '../../../../primitives/keys/key-record.ts';
+import { addTo } from '../../../../primitives/lists-by-key.ts';
+import { type LastingArgsOf, object } from '../../../../primitives/schema/shape.ts';
 import {
   lostRestrictions,
   RESTRICTION_ARGUMENTS,

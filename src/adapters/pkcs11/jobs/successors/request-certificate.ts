@@ -1,6 +1,6 @@
 /** request-certificate for PKCS#11 devices. The private key signs the CSR inside the device. */
 import { requestCertificateBy } from '../../../../device/kit/successors/request-certificate.ts';
-import { inWords, labelText } from '../../../../keys/key-record.ts';
+import { inWords, labelText } from '../../../../primitives/keys/key-record.ts';
 import { locate } from '../../objects/locate.ts';
 import { isCertified, spkiOf } from '../../objects/public-half.ts';
 import { sign } from '../../operations/signature.ts';

@@ -17,9 +17,9 @@ import {
   subjectOf,
 } from '../../../../device/kit/successors/certificate-file.ts';
 import { readInheritance } from '../../../../device/returned-certificates.ts';
-import { contentOf, elementsOf } from '../../../../encoding/der.ts';
-import { certificateFields } from '../../../../formats/certificates/certificate-fields.ts';
-import { inWords, labelHex } from '../../../../keys/key-record.ts';
+import { contentOf, elementsOf } from '../../../../primitives/encoding/der.ts';
+import { certificateFields } from '../../../../primitives/formats/certificates/certificate-fields.ts';
+import { inWords, labelHex } from '../../../../primitives/keys/key-record.ts';
 import { imported } from '../../actions/certificates.ts';
 import {
   allCertificates,

@@ -1,6 +1,6 @@
 /** write-public-key for PKCS#11 devices. */
 import { writePublicKeyBy } from '../../../../device/kit/successors/write-public-key.ts';
-import { inWords } from '../../../../keys/key-record.ts';
+import { inWords } from '../../../../primitives/keys/key-record.ts';
 import { locate } from '../../objects/locate.ts';
 import { spkiOf } from '../../objects/public-half.ts';
 import type { Token } from '../../token.ts';

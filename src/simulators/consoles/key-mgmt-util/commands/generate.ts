@@ -2,8 +2,8 @@
 import { boolAttribute, ulongAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKK, CKM, CKO } from '../../../../adapters/pkcs11/module/constants.ts';
 import type { Attribute } from '../../../../adapters/pkcs11/module/cryptoki.ts';
-import { parametersOf } from '../../../../keys/curve.ts';
-import type { Curve } from '../../../../keys/key-record.ts';
+import { parametersOf } from '../../../../primitives/keys/curve.ts';
+import type { Curve } from '../../../../primitives/keys/key-record.ts';
 import { flag } from '../../command-flags.ts';
 import { Misuse } from '../../command-line.ts';
 import { type CreationFlags, checkCreation, create, finishCreation, keyTemplate, OWNED_FLAGS } from '../creation.ts';

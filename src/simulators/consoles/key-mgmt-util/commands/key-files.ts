@@ -7,7 +7,7 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { CLOUDHSM_CKM } from '../../../../adapters/cloudhsm/profile.ts';
 import { boolAttribute } from '../../../../adapters/pkcs11/module/attribute-codec.ts';
 import { CKA, CKK, CKO } from '../../../../adapters/pkcs11/module/constants.ts';
-import { unwrapKwPkcs5, wrapKwPkcs5 } from '../../../../keys/aes-key-wrap.ts';
+import { unwrapKwPkcs5, wrapKwPkcs5 } from '../../../../primitives/keys/aes-key-wrap.ts';
 import { readNamedFile, unusable, writeNamedFile } from '../../../named-files.ts';
 import { publicTemplateFromPem, readPublicKey } from '../../../pkcs11/key-components.ts';
 import { type Flags, flag } from '../../command-flags.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import type { Administration } from '../../../../../src/adapters/cloudhsm/admin/administration.ts';
 import { KeyQuorums } from '../../../../../src/adapters/cloudhsm/admin/key-quorums.ts';
-import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
-import type { KeyRecord } from '../../../../../src/keys/key-record.ts';
-import { HIDDEN } from '../../../../../src/keys/restrictions.ts';
+import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRecord } from '../../../../../src/primitives/keys/key-record.ts';
+import { HIDDEN } from '../../../../../src/primitives/keys/restrictions.ts';
 
 const KEY = { class: 'secret', locator: { class: 'secret', id: '01', label: '61' } } as KeyRecord;
 

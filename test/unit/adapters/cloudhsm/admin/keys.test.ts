@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../../src/primitives/keys/key-record.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { administered, failingAt, perform, silentAfter } from '../../../../support/cloudhsm/cluster-administration.ts';
 import { aCluster } from '../../../../support/cloudhsm/cluster-fixtures.ts';

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ToolFailure, type ToolOptions, ToolRefusal } from '../../../../../src/adapters/cloudhsm/admin/admin-tool.ts';
 import { nativeTool } from '../../../../../src/adapters/cloudhsm/admin/native-tool.ts';
 import { quotaWaitMs } from '../../../../../src/device/quota-waits.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { folderOfTest } from '../../../../support/runner/test-folders.ts';
 
 const LOGIN: ToolOptions = { login: { role: 'admin', pin: new Secret('officer1:pass-word-1') } };

@@ -4,8 +4,8 @@
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import type { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import type { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import type { SimulatedCluster } from '../../../../../src/simulators/cluster/cluster.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import { administered, intent, perform, silentAfter } from '../../../../support/cloudhsm/cluster-administration.ts';

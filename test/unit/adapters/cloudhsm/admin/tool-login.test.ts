@@ -5,9 +5,9 @@ import { expect, test } from 'vitest';
 import { Administration } from '../../../../../src/adapters/cloudhsm/admin/administration.ts';
 import { KeyQuorums } from '../../../../../src/adapters/cloudhsm/admin/key-quorums.ts';
 import { nativeTool } from '../../../../../src/adapters/cloudhsm/admin/native-tool.ts';
-import type { KeyRecord } from '../../../../../src/keys/key-record.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
-import { RefusedPins } from '../../../../../src/storage/refused-pins.ts';
+import type { KeyRecord } from '../../../../../src/primitives/keys/key-record.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
+import { RefusedPins } from '../../../../../src/primitives/storage/refused-pins.ts';
 import { folderOfTest } from '../../../../support/runner/test-folders.ts';
 
 const PIN = new Secret('anna:pass-word-1');

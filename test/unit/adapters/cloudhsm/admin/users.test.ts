@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { simulatedTool } from '../../../../../src/simulators/cluster/tool/simulated-tool.ts';
 import {
   administered,

@@ -4,8 +4,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { createLoginGuard } from '../../../../../src/adapters/pkcs11/login/login.ts';
 import { CKF, CKR } from '../../../../../src/adapters/pkcs11/module/constants.ts';
 import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
-import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 const RIGHT = new Secret('right-pin-7731');

@@ -10,9 +10,9 @@ import type { Attribute, Cryptoki, Handle } from '../../../../../src/adapters/pk
 import { loadNativeModule } from '../../../../../src/adapters/pkcs11/native/native-module.ts';
 import { openPkcs11Device } from '../../../../../src/adapters/pkcs11/open-device.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import { parametersOf } from '../../../../../src/keys/curve.ts';
-import type { NamedCurve } from '../../../../../src/keys/key-record.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { parametersOf } from '../../../../../src/primitives/keys/curve.ts';
+import type { NamedCurve } from '../../../../../src/primitives/keys/key-record.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../../../support/modules/softhsm.ts';
 import { listKeys, refOf, SALT } from '../../../../support/pkcs11/pkcs11-devices.ts';
 

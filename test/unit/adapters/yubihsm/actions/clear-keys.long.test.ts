@@ -4,10 +4,10 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { capabilityNames } from '../../../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import { ClearKey } from '../../../../../src/keys/clear-key.ts';
-import type { KeyRef } from '../../../../../src/keys/key-record.ts';
-import { pemFromSpki, spkiSha256 } from '../../../../../src/keys/public-key.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { ClearKey } from '../../../../../src/primitives/keys/clear-key.ts';
+import type { KeyRef } from '../../../../../src/primitives/keys/key-record.ts';
+import { pemFromSpki, spkiSha256 } from '../../../../../src/primitives/keys/public-key.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import {
   type FixtureOptions,
   findingsOf,

@@ -5,7 +5,7 @@ import { OPTION } from '../../../../../src/adapters/yubihsm/commands/device.ts';
 import { EVIDENCE_COMMANDS } from '../../../../../src/adapters/yubihsm/objects/request-checks.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import { spkiSha256 } from '../../../../../src/keys/public-key.ts';
+import { spkiSha256 } from '../../../../../src/primitives/keys/public-key.ts';
 import {
   findingsOf,
   make,

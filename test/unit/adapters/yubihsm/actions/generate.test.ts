@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { capabilityNames } from '../../../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
-import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
-import type { KeyRef } from '../../../../../src/keys/key-record.ts';
+import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../../../src/primitives/keys/key-record.ts';
 import {
   type FixtureOptions,
   findingsOf,

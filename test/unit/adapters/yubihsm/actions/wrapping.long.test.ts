@@ -5,9 +5,9 @@ import { COMMAND } from '../../../../../src/adapters/yubihsm/wire/frame.ts';
 import { digestOfLabel, rsaUnwrap, rsaWrap } from '../../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
 
-import type { KeyRef } from '../../../../../src/keys/key-record.ts';
-import { pemFromSpki } from '../../../../../src/keys/public-key.ts';
-import type { WrappedKey } from '../../../../../src/keys/wrapped-key.ts';
+import type { KeyRef } from '../../../../../src/primitives/keys/key-record.ts';
+import { pemFromSpki } from '../../../../../src/primitives/keys/public-key.ts';
+import type { WrappedKey } from '../../../../../src/primitives/keys/wrapped-key.ts';
 import {
   type FixtureOptions,
   findingsOf,
@@ -201,7 +201,7 @@ async function twoDevices(
 }
 
 async function sameWrapKey() {
-  const { Secret } = await import('../../../../../src/keys/secret.ts');
+  const { Secret } = await import('../../../../../src/primitives/keys/secret.ts');
   return { secret: new Secret('00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff') };
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { passwordLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
-import { Secret } from '../../../../../src/keys/secret.ts';
+import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { imitateFipsMode } from '../../../../support/runner/fips-mode.ts';
 
 test('a password that Node.js refuses in FIPS mode leads to the login with a private key', async () => {

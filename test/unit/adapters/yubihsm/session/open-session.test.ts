@@ -2,7 +2,7 @@ import { createECDH, generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { type Login, wipeLogin } from '../../../../../src/adapters/yubihsm/session/login.ts';
 import { openSession } from '../../../../../src/adapters/yubihsm/session/open-session.ts';
-import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
 import { echo } from '../../../../support/yubihsm/yubihsm-commands.ts';
 import { factoryLogin, openWireSession, WireConnector } from '../../../../support/yubihsm/yubihsm-wire-connector.ts';
 import {

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { getPseudoRandom } from '../../../../../src/adapters/yubihsm/commands/device.ts';
-import { KeyferryError } from '../../../../../src/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
 import {
   factoryLogin,
   type OnReply,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decodeMetaObject } from '../../../../../src/adapters/yubihsm/wire/meta-object.ts';
-import { applicationName } from '../../../../../src/keys/application-name.ts';
-import { type KeyRecord, labelHex } from '../../../../../src/keys/key-record.ts';
+import { applicationName } from '../../../../../src/primitives/keys/application-name.ts';
+import { type KeyRecord, labelHex } from '../../../../../src/primitives/keys/key-record.ts';
 
 const HEAD = `${labelHex('MDB1')} 03 1a2b 05`;
 const decode = (hex: string) => decodeMetaObject(Buffer.from(hex.replaceAll(' ', ''), 'hex'));

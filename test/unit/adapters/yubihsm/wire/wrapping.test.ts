@@ -9,7 +9,7 @@ import {
   splitRsaWrap,
 } from '../../../../../src/adapters/yubihsm/wire/rsa-wrap.ts';
 import { CCM_OVERHEAD_BYTES, openCcm, sealCcm } from '../../../../../src/adapters/yubihsm/wire/wrapped-object.ts';
-import { unwrapKwp, wrapKwp } from '../../../../../src/keys/aes-key-wrap.ts';
+import { unwrapKwp, wrapKwp } from '../../../../../src/primitives/keys/aes-key-wrap.ts';
 import { fromHex, toHex, VECTORS } from '../../../../support/yubihsm/yubihsm-wire-vectors.ts';
 
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });

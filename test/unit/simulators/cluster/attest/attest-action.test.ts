@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { cloudhsm } from '../../../../../src/adapters/cloudhsm/adapter.ts';
 import type { KeyDevice } from '../../../../../src/device/adapter.ts';
-import type { KeyRef } from '../../../../../src/keys/key-record.ts';
+import type { KeyRef } from '../../../../../src/primitives/keys/key-record.ts';
 import type { ClusterIdentity } from '../../../../../src/simulators/cluster/hsm-certificates.ts';
 import { hsmOf, identityOf, storedIdentity, storeIdentity } from '../../../../support/cloudhsm/attestation-fixtures.ts';
 import { administered } from '../../../../support/cloudhsm/cluster-administration.ts';

@@ -1,0 +1,310 @@
+/** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
+
+import type { BoundDevice } from '../../../device/adapter.ts';
+import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
+import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../../device/serial-numbers.ts';
+import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
+import { keys } from '../../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../../primitives/errors/or-error.ts';
+import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../../primitives/keys/allowed-losses.ts';
+import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
+import { type Locator, locatorName, shownName } from '../../../primitives/keys/key-record.ts';
+import { whyNoStatement } from '../../../primitives/keys/statement.ts';
+import { suggestion } from '../../../primitives/schema/nearest.ts';
+import { isCleared } from '../../../records/ledger/findings.ts';
+import { readLeaveList } from '../../../records/ledger/leave-list.ts';
+import type { Ledger } from '../../../records/ledger/ledger.ts';
+import { recordRefutedProofs } from '../../../records/ledger/pair-proofs.ts';
+import { writeRecord } from '../../../records/ledger/records.ts';
+import { consentIn } from '../../../records/ledger/run-facts.ts';
+import {
+  copyingRuns,
+  inheritedLosses,
+  returnAdvice,
+  rollbacksOf,
+  runsBeforeReturn,
+  runsOf,
+  type WayBack,
+  wayBackFor,
+} from '../../../records/ledger/way-back.ts';
+import { workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
+import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
+import { folderOpener } from '../../devices/folder-checks.ts';
+import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
+import { withEscrows } from '../../devices/open-escrows.ts';
+import { withReaders } from '../../devices/open-readers.ts';
+import { withDevicesBySerial } from '../../devices/result-devices.ts';
+import { readDevices } from '../../project/read-devices.ts';
+import { ledgerIn } from '../../project/read-ledger.ts';
+import type { ExplainedObject } from '../../report/documents.ts';
+import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
+import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
+import { unmatchedTrustNotes } from './unmatched-trust.ts';
+
+export interface CheckResult {
+  readonly report: CheckReport;
+  readonly objects: readonly CheckedObject[];
+  /** The rows of the list `leave` that name no object of the device. */
+  readonly unusedRows: readonly string[];
+  /** Sentences that people must read before they destroy the last keys. */
+  readonly lastWarnings: readonly string[];
+  /** Only with `explain`. */
+  readonly explained: readonly ExplainedObject[] | undefined;
+}
+
+interface Names {
+  readonly old: string;
+  readonly others: readonly string[];
+}
+
+type CheckOptions = SessionOptions & {
+  readonly blocked?: ReadonlyMap<string, string>;
+  readonly leave?: string | undefined;
+  readonly explain?: string | undefined;
+  /** The name of a computer that is gone. Its objections end with this check. */
+  readonly withoutComputer?: string | undefined;
+};
+
+/** `leave` is the path of a list of objects that may stay behind. Default: that of the device's migration. */
+export function checkOldDevice(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
+  // In a pool, each key is read once, however many questions the gate has about it.
+  return withDevicePool(caller, {}, (pooled) => check(pooled, names, options));
+}
+
+async function check(caller: Caller, names: Names, options: CheckOptions): Promise<CheckResult> {
+  const file = await readDevices(options);
+  const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
+  if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
+  requireConsents(options.input);
+  requireKnownHash(options.input);
+  const ledger = await ledgerIn(options.home, options);
+  if (options.withoutComputer !== undefined && ledger.others === undefined)
+    throw new KeyferryError('usage', 'Without --journal, keyferry knows no other computer; nothing was done.');
+  const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
+  const list = options.leave ?? migration?.choices?.leave;
+  const leave = list === undefined ? null : readLeaveList(list);
+  const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
+  const acceptedLosses = { device: names.old, names: [...allowed, ...lossesIn(options.input.allow_lost)] };
+  const open = await deviceOpener(caller, { options, acceptedLosses, order: Object.keys(file.devices) });
+  let opened = await openDevices(caller, settings, open);
+  try {
+    const [old, ...others] = [names.old, ...new Set(names.others)].flatMap((name) => opened.devices.get(name) ?? []);
+    if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
+    requireOtherDevices(old, others);
+    ledger.others?.beginCheck(ledger, old.description.serial, options.withoutComputer);
+    const fileStates = ledger.files.adapter?.newOwner('once');
+    const request = { old: [old], ledger, known: file.devices, open, fileStates };
+    const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
+    opened = all;
+    const serials = sparesOf(old, ledger, escrows);
+    opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
+    const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
+    const display = await caller.showReading('keys');
+    const openFolders = folderOpener({ caller, known: file.devices, open });
+    const own = await checkDevice({
+      openFolders,
+      old,
+      others,
+      spares,
+      escrows,
+      readers,
+      fileStates,
+      ledger,
+      leave,
+      home: options.home,
+      consent: consentIn(options.input),
+      explain: options.explain,
+      blocked: options.blocked,
+      onProgress: display.show,
+    }).finally(display.stop);
+    const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
+    // This check would replace the record that it does not understand, or a check that has understood it.
+    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
+    await recordRefutedProofs({ ...own.head, home: options.home }, ledger, own.objects);
+    await ledger.others?.publish();
+    const results = checked.objects.map(({ result }) => result);
+    const consent = { allowed, migration: migration?.file };
+    const switchedOff = switchedOffUses(checked, ledger, allowed);
+    const lostUses = switchedOff ?? lostUsesOf(results, consent);
+    const lostUsesIn = ({ result }: CheckedObject) =>
+      switchedOff ?? lostUsesOf([{ ...result, finding: 'lost-use' }], consent);
+    const report = checkReport(checked.head, checked.objects.map(checkRow), ledger);
+    return {
+      report: {
+        ...report,
+        notes: [
+          ...report.notes,
+          ...(leave?.notes ?? []),
+          ...workingAgainNotes(checked, ledger),
+          ...wayBackNotes(checked, ledger),
+          ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
+          ...(migration === undefined ? [] : trustNotes(migration.file, checked, ledger)),
+          ...forgottenUsesNotes(checked, ledger),
+        ],
+        lostUses,
+      },
+      objects: checked.objects,
+      unusedRows: leave?.unused ?? [],
+      lastWarnings: old.description.lastWarnings ?? [],
+      explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
+    };
+  } finally {
+    await opened.close();
+  }
+}
+
+function trustNotes(file: string, { head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const migration = orError(() => readMigration(file));
+  if (migration instanceof KeyferryError) return [];
+  const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
+  return unmatchedTrustNotes(migration, { serial: head.device.serial, keys }, ledger);
+}
+
+async function explainedIn(
+  { objects, explained }: CheckedDevice,
+  lostUsesIn: (object: CheckedObject) => LostUses | undefined,
+): Promise<readonly ExplainedObject[]> {
+  const { explainedObject } = await import('./explanation.ts');
+  return objects
+    .filter((object) => explained.has(object))
+    .map((object) => explainedObject({ object, answers: explained.get(object) }, lostUsesIn(object)));
+}
+
+/** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */
+function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readonly string[]): LostUses | undefined {
+  const weak = new Set<string>();
+  for (const object of checked.objects)
+    if ('key' in object && object.result.finding === 'lost-use' && !isCleared(object.result))
+      weak.add(locatorName(object.key.locator));
+  if (weak.size === 0) return undefined;
+  const devices = { from: checked.head.device.name, to: checked.head.others.map(({ name }) => name) };
+  const runs = runsBeforeReturn(ledger, devices, (key: Locator) => weak.has(locatorName(key)));
+  return runs.length === 0 ? undefined : { allowLost: allowed.join(','), text: returnAdvice(runs) };
+}
+
+function workingAgainNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const working = objects.flatMap((object) => ('key' in object && worksAgain(object.key, ledger) ? object.key : []));
+  return working.length === 0 ? [] : [workingAgainNote(head.device.name, working)];
+}
+
+function escrowAdvice(serial: string, ledger: Ledger): string {
+  const [name] = ledger.choicesOf(serial).flatMap(({ escrow }) => escrow ?? []);
+  if (name === undefined) return '';
+  return ` If the escrow device ${name} has the keys with these uses, you can instead run only the rollback, and then a second migration from ${name}.`;
+}
+
+/** Names the rollbacks for keys that are needed again after their retirement has begun. */
+function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const serials = head.others.map(({ serial }) => serial);
+  const ways: WayBack[] = [];
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || isCleared(object.result)) continue;
+    const entry = ledger.find(object.key);
+    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
+    if (runsOf([way]).length === 0) continue;
+    ways.push(way);
+    labels.push(checkRow(object).name ?? checkRow(object).label);
+  }
+  if (labels.length === 0) return [];
+  const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
+  return [
+    `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+  ];
+}
+
+/** A key without a use gets neither a proven copy nor a successor, so only the tools of the device lead on. */
+function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const labels: string[] = [];
+  for (const object of objects) {
+    if (!('key' in object) || object.key.uses.length > 0 || isCleared(object.result)) continue;
+    const { finding } = object.result;
+    const { locator } = object.key;
+    // Other objects, such as stored secrets, often have no use from the start.
+    const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
+    if ((finding === 'other-key' || isMissingKey) && !ledger.find(object.key)?.isSwitchedOff)
+      labels.push(shownName(object.key));
+  }
+  if (labels.length === 0) return [];
+  return [
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
+  ];
+}
+
+/** If a use was switched off before the move, the copy lacks it too. No recorded run can switch it on again. */
+function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
+  const serials = head.others.map(({ serial }) => serial);
+  const labels: string[] = [];
+  const [uses, runs] = [new Set<string>(), new Set<string>()];
+  for (const object of objects) {
+    if (!('key' in object) || isCleared(object.result)) continue;
+    const entry = ledger.find(object.key);
+    if (entry === undefined || entry.isSwitchedOff) continue;
+    const lost = inheritedLosses(object.key, object.result.lost ?? []);
+    const moves = copyingRuns(entry, serials);
+    if (lost.length === 0 || moves.length === 0) continue;
+    labels.push(shownName(object.key));
+    for (const use of lost) uses.add(use);
+    for (const run of moves) runs.add(run);
+  }
+  if (labels.length === 0) return [];
+  return [
+    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
+  ];
+}
+
+/** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
+function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: SessionOptions['input']): void {
+  for (const [name, text] of Object.entries({ elsewhere, trust })) {
+    const why = text === '' ? null : whyNoStatement(text, name);
+    if (why === null) continue;
+    throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
+      hint: 'Write in your own words what is true, and who says so.',
+    });
+  }
+  const unknown = lossesIn(losses).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
+  if (unknown !== undefined)
+    throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
+      hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
+    });
+}
+
+/** Two names in the devices file can stand for one token. */
+export function requireOtherDevices(
+  old: BoundDevice,
+  others: readonly BoundDevice[],
+  verb: 'checked' | 'done' = 'checked',
+): void {
+  const same = others.find(({ description }) => isOneDevice(description.serial, old.description.serial));
+  if (same === undefined) return;
+  if (same.settings.name !== old.settings.name && isConstantSerial(old.description.serial))
+    throw new KeyferryError(
+      'usage',
+      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was ${verb}.`,
+      { hint: `${WAY_TO_TWO_DEVICES}.` },
+    );
+  throw new KeyferryError(
+    'usage',
+    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was ${verb}.`,
+    {
+      hint:
+        verb === 'done'
+          ? 'Correct the token of one of them in the devices file.'
+          : 'Name the old device first, and then the devices that have its keys now.',
+    },
+  );
+}
+
+/** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
+function sparesOf({ description }: BoundDevice, ledger: Ledger, escrows: readonly BoundDevice[]): ReadonlySet<string> {
+  const serials = new Set<string>();
+  for (const key of ledger.hasServices ? ledger.keys() : []) {
+    if (key.locator.serial !== description.serial || key.service === undefined) continue;
+    for (const { kind, state, locator } of key.arrivals)
+      if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
+  }
+  for (const escrow of escrows) serials.delete(escrow.description.serial);
+  return serials;
+}

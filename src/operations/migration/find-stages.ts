@@ -1,0 +1,420 @@
+/** Decides which stages a migration has, and which keys, objects and files go to each. */
+
+import { existsSync, readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { isKind } from '../../device/adapter.ts';
+import { canCopyObjects, canReencryptFiles } from '../../device/migration-abilities.ts';
+import { isConstantSerial } from '../../device/serial-numbers.ts';
+import { listedName, objectIn } from '../../plan/selection/listed-keys.ts';
+import type { Playbook } from '../../playbook/model.ts';
+import { ROUTES } from '../../playbook/shipped.ts';
+import { isReplacing, replacingStageOf, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
+import { keys as counted } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { keptName } from '../../primitives/keys/compact-record.ts';
+import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
+import { type KeyRecord, type Locator, locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { formsOfAllNames } from '../../primitives/keys/renames.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { LeaveList } from '../../records/ledger/leave-list.ts';
+import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
+import { renameNotes } from '../../records/ledger/rename-notes.ts';
+import type { Listing } from '../../records/plans/key-list.ts';
+import { ledgerIn } from '../project/read-ledger.ts';
+import type { Task } from '../status/tasks.ts';
+import { type LateRoutes, lateRoutes } from './blocked-keys.ts';
+import { requireOtherDevices } from './check/check-old-device.ts';
+import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
+import { cloningNotes } from './cloned-keys.ts';
+import { escrowStage, requireEscrowDevice } from './escrow.ts';
+import { foreseenTasks } from './foresight.ts';
+import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
+import { asksForAnother, lateCorrections } from './late-corrections.ts';
+import { leftKeysNotice } from './left-keys.ts';
+import { listedIn, loneObjects } from './listed-objects.ts';
+import { playbookOf } from './playbook-changes.ts';
+import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
+import { followedBy } from './result.ts';
+import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
+import { replacingStage, type SurveyedKey } from './survey/survey.ts';
+import { surveyDevice } from './survey/survey-device.ts';
+
+export interface FoundStages {
+  readonly stages: readonly Stage[];
+  /**
+   * The keys that need a stage, by `locatorName`, with the reason from the survey. A key is removed from this map when
+   * the plan of a stage includes it.
+   */
+  readonly unplanned: Map<string, Explained>;
+  /** Null: the migration has no list of keys. */
+  readonly listed: ReadonlyMap<string, Listing> | null;
+  /** Maps the `locatorName` of each key that no route can take to the reason. */
+  readonly blocked: ReadonlyMap<string, string>;
+  readonly versions: SeenVersions;
+  /** Returns false for a certificate, public key or data object that nobody has to copy now. */
+  readonly isNeeded: (object: Locator) => boolean;
+  /** The manifests of the migration, by the name of the stage that converts their files. */
+  readonly manifests: ReadonlyMap<StageName, ListedManifest>;
+  /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
+  readonly notes: readonly string[];
+  /** The labels of the keys whose CSRs must be written again. */
+  readonly dueRequests: readonly string[];
+  /** The tasks that the survey and the ledger let keyferry foresee, for all waves. */
+  readonly foreseen: readonly Task[];
+}
+
+interface ListedManifest {
+  readonly path: string;
+  /**
+   * True if rows were removed from the manifest after a run had read them. The files of those rows still need their
+   * keys until a run reads the manifest again.
+   */
+  readonly hasLostRows: boolean;
+  /** For a wave: those of its keys that have listed files. Null: the stages take all files. */
+  readonly keysWithFiles: readonly Locator[] | null;
+}
+
+/** The survey and the ledger are local to this function, so that their memory is free for the plans and the check. */
+export async function findKeyStages(
+  work: OpenMigration,
+  leave: LeaveList | null,
+  witness?: {
+    surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed']): void | Promise<void>;
+    readonly appeared?: readonly Explained[];
+  },
+): Promise<FoundStages> {
+  const { migration, options } = work;
+  await requireEscrowDevice(work);
+  const ledger = await ledgerIn(options.home, options);
+  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
+  // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
+  if (!isConstantSerial(survey.source.description.serial)) requireOtherDevices(survey.source, survey.targets, 'done');
+  const records = survey.keys.map(({ record }) => record);
+  const { serial } = survey.source.description;
+  ledger.noteName({ name: migration.from, serial });
+  work.surveyed.serial = serial;
+  const listed = await listedIn(work, records, { serial, ledger });
+  await witness?.surveyed(survey.keys, listed);
+  const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
+  if (leftKeys) await work.caller.notice(leftKeys);
+  // A command that goes on has these notes in its check.
+  if (options.dryRun)
+    for (const note of [
+      ...unmatchedTrustNotes(migration, { serial, keys: records }, ledger),
+      ...renameNotes(
+        ledger,
+        [survey.source, ...survey.targets].map(({ settings, description }) => ({
+          ...description,
+          name: settings.name,
+        })),
+      ),
+    ])
+      await work.caller.notice(note);
+  const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
+  const isChosen = isChosenBy(listed, leave);
+  const along = versionsAlong(work, records, isChosen);
+  const chosen = survey.keys.filter(({ record }) => isChosen(record));
+  const own = chosen.filter(({ record }) => !along.has(record));
+  const { blocked, playbooks } = await lateRoutes(work, own, { listed, ledger });
+  const isBlocked = ({ record }: SurveyedKey): boolean => blocked.size > 0 && blocked.has(locatorName(record.locator));
+  const unplanned = new Map(
+    own
+      .filter(needsStage)
+      .map(({ record, reason }) => [keptName(record.locator), { label: shownName(record), reason }]),
+  );
+  const manifests = new Map<StageName, ListedManifest>();
+  for (const name of ['data', 'deks'] as const) {
+    const [path, other] = name === 'data' ? [migration.data, migration.deks] : [migration.deks, migration.data];
+    if (path === undefined) continue;
+    const rows = ledger.manifestsOf(serial).find((each) => each.path === path);
+    // The plan reports the mistakes of a manifest that cannot be read.
+    const hasFiles = (key: Locator): boolean =>
+      rows?.problem !== null ||
+      rows.namesOf(formsOfAllNames(key)).size > 0 ||
+      ledger
+        .namesOf(key)
+        .flatMap((each) => ledger.files.of(each))
+        .some(({ manifest }) => manifest !== other);
+    manifests.set(name, {
+      path,
+      hasLostRows: rows?.lacksAny(ledger.files.seenIn(path)) === true,
+      keysWithFiles: options.wave === undefined ? null : chosen.map(({ record }) => record.locator).filter(hasFiles),
+    });
+  }
+  const replacedPairs = own.filter((key) => hasNewPair(work, key, ledger)).map(({ record }) => record);
+  const job = replacedPairs.length === 0 ? undefined : await import('./due-requests.ts');
+  const requests = await job?.dueRequests(work, replacedPairs, { ledger, listed });
+  // A plan file has its own stages.
+  const stages =
+    options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked, playbooks });
+  return {
+    stages: [...stages, ...(requests?.stages ?? [])],
+    dueRequests: requests?.labels ?? [],
+    blocked,
+    unplanned,
+    listed,
+    versions: new SeenVersions(records, isChosen, witness?.appeared),
+    isNeeded,
+    manifests,
+    foreseen: foreseenTasks(survey, (key) => (isBlocked(key) ? undefined : fateOf(work, key)), {
+      ledger,
+      migration: await followedBy(work, ledger),
+    }),
+    notes: [
+      ...cloningNotes(migration, chosen),
+      ...(requests?.notes ?? []),
+      ...lateCorrections(work, chosen, { ledger, serial: survey.targets[0]?.description.serial, listed }),
+    ],
+  };
+}
+
+/** This is outside `findKeyStages`, because a closure there would keep the ledger in memory until the command ends. */
+const neededObjects =
+  (listed: FoundStages['listed'], leave: LeaveList | null, isOfDestroyed: IsOfPair): FoundStages['isNeeded'] =>
+  (object) =>
+    listed?.has(listedName(object)) !== false &&
+    !leave?.find(object) &&
+    (object.class === 'data' || !isOfDestroyed(object));
+
+const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
+
+/** False for a key that has its copy or its successor. Public keys go with their private keys, or as objects. */
+const needsStage = (key: SurveyedKey): boolean =>
+  key.route !== 'nothing' &&
+  key.record.class !== 'public' &&
+  (!isReplaced(key) || key.to === undefined || replacingStageOf(key.by) !== undefined);
+
+/** Returns the name of the shipped playbook that moves or replaces the key, or undefined if none does. */
+function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey): string | undefined {
+  const { record, route, by } = key;
+  if (route === 'nothing' || record.class === 'public') return undefined;
+  if (replacingStageOf(by) !== undefined) return by;
+  if (!record.exportable) {
+    // A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old
+    // key is then a question about data.
+    const use = record.class === 'secret' ? record.attributes.sign : record.attributes.derive;
+    // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
+    const isOpen = (route === 'decide' && use === true) || (isReplaced(key) && key.to === undefined);
+    const stage = isOpen && isKind(to, 'key-generator') ? replacingStage(record) : undefined;
+    return stage && STAGES[stage].playbook;
+  }
+  if (migration.playbooks?.move !== undefined) return STAGES.move.playbook;
+  const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
+  // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
+  return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
+}
+
+/** The survey does not know the list and the inputs, which can ask for another successor for a key that has one. */
+function playbookForAnother(work: OpenMigration, { record }: SurveyedKey, ledger: Ledger): string | undefined {
+  const entry = ledger.find(record);
+  if (entry === undefined) return undefined;
+  const finding = entry.objection?.finding;
+  const isWrong =
+    finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
+  const stage =
+    ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined) ? replacingStage(record) : undefined;
+  return stage && STAGES[stage].playbook;
+}
+
+/**
+ * The survey does not know the new names of the list, so it takes a renamed copy as it is. The last check knows whether
+ * that copy lacks a certificate or its public key.
+ */
+function playbookToComplete(
+  work: OpenMigration,
+  { record }: SurveyedKey,
+  listed: FoundStages['listed'],
+  ledger: Ledger,
+): string | undefined {
+  if (record.class !== 'private' || !record.exportable) return undefined;
+  if (listingOf(record.locator, listed).newName === undefined) return undefined;
+  const finding = ledger.find(record)?.objection?.finding;
+  return finding === 'lost-certificate' || finding === 'lost-public-key' ? work.mover : undefined;
+}
+
+/** True for a private key that has its successor, so that no other stage takes it. */
+function hasNewPair(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
+  const { record } = key;
+  if (replacingStage(record) !== 'replace-pairs' || record.versionOf !== undefined) return false;
+  const hasStage = (playbookForAnother(work, key, ledger) ?? playbookFor(work, key)) !== undefined;
+  return !hasStage && ledger.find(record)?.arrival?.kind === 'successor';
+}
+
+function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
+  const playbook = key.record.versionOf === undefined ? playbookFor(work, key) : undefined;
+  if (playbook === undefined) return undefined;
+  return replacingStageOf(playbook) !== undefined ? 'successor' : 'copy';
+}
+
+/** Hands each group of the survey to its playbook. The escrow comes first, and then the moves by name. */
+async function keyStages(
+  work: OpenMigration,
+  keys: readonly SurveyedKey[],
+  {
+    along,
+    listed,
+    ledger,
+    isBlocked,
+    playbooks,
+  }: Pick<FoundStages, 'listed'> &
+    Pick<LateRoutes, 'playbooks'> & {
+      isBlocked(key: SurveyedKey): boolean;
+      readonly ledger: Ledger;
+      readonly along: ReadonlySet<KeyRecord>;
+    },
+): Promise<readonly Stage[]> {
+  const { migration } = work;
+  const latePlaybook = ({ record }: SurveyedKey): string | undefined => {
+    const late = playbooks.size === 0 ? undefined : playbooks.get(locatorName(record.locator));
+    return late !== undefined && migration.playbooks?.move !== undefined ? STAGES.move.playbook : late;
+  };
+  const groups = groupBy(keys, (key) =>
+    along.has(key.record)
+      ? undefined
+      : (playbookForAnother(work, key, ledger) ??
+        latePlaybook(key) ??
+        playbookFor(work, key) ??
+        playbookToComplete(work, key, listed, ledger)),
+  );
+  const stages: Stage[] = [];
+  if (migration.escrow !== undefined) {
+    // A key that has moved already gets its escrow copy now.
+    const isMoving = (key: SurveyedKey): boolean =>
+      (key.route === 'nothing' && !key.record.isCertificate && !key.record.isMetaObject) ||
+      (playbookFor(work, key) !== undefined && !isBlocked(key));
+    const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
+    const locators = moving.map(({ record }) => record.locator);
+    if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));
+  }
+  for (const usual of [
+    ...ROUTES.map(({ name }) => name).sort(),
+    ...STAGE_NAMES.filter(isReplacing).map((stage) => STAGES[stage].playbook),
+  ]) {
+    const group = groups.get(usual);
+    if (group === undefined) continue;
+    const name = replacingStageOf(usual) ?? 'move';
+    const records = group.map(({ record }) => record);
+    const keyList = chosenKeys(
+      records.map(({ locator }) => locator),
+      listed,
+    );
+    const playbook = await playbookOf(work, name, usual);
+    const note = noteFor(work, { name, playbook }, records);
+    stages.push({
+      name,
+      playbook,
+      keyList,
+      ...(note !== undefined && { note }),
+      // The survey gives this stage an extractable key only if no device takes its type.
+      ...(name === 'replace' &&
+        records.some(({ attributes }) => attributes.extractable === true) && { input: { also_extractable: 'true' } }),
+      ...(name === 'replace-pairs' && { input: { folder: migration.requests } }),
+    });
+  }
+  return stages;
+}
+
+function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly KeyRecord[]): string | undefined {
+  if (name === 'move') return ignoredInputsNote(work, playbook, keys) ?? certificatesNote(work, keys);
+  return name === 'replace' ? macNote(keys) : undefined;
+}
+
+const named = (keys: readonly KeyRecord[], noun: string): string =>
+  `${counted(keys.length, noun)} (${firstNames(keys.map(shownName), 3)})`;
+
+/** These inputs decide who can use a new KMS key, under which name, where, and for how long. */
+const KMS_KEY_INPUTS = ['multi_region', 'administrators', 'users', 'expires', 'alias_prefix'];
+
+/** A stage gets only the inputs that its playbook declares, and the operator's own playbook may lack some. */
+function ignoredInputsNote(
+  work: OpenMigration,
+  { name, inputs }: Playbook,
+  keys: readonly KeyRecord[],
+): string | undefined {
+  const given = givenInputs(work);
+  const relevant = keys.some(isHmacKey) ? [...KMS_KEY_INPUTS, 'hmac_hash'] : KMS_KEY_INPUTS;
+  const ignored = relevant.filter((input) => Object.hasOwn(given, input) && !Object.hasOwn(inputs, input));
+  if (ignored.length === 0 || !isKind(work.to, 'kms')) return undefined;
+  return `The playbook ${name} does not declare these inputs, so they have no effect on its keys: ${ignored.join(', ')}.`;
+}
+
+function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): string | undefined {
+  if (!keys.some((key) => key.class === 'private')) return undefined;
+  const { to, certificates, escrow } = work.migration;
+  const written = `that ${to} cannot store are written into the folder ${basename(certificates)}.`;
+  if (givenInputs(work).without_certificates === 'true')
+    return `The keys move without their certificates. Those ${written}`;
+  // An escrow device keeps the certificates, and the plan for Vault names each one that has no room.
+  return isKind(work.to, 'kms') && escrow === undefined ? `Certificates ${written}` : undefined;
+}
+
+function macNote(keys: readonly KeyRecord[]): string | undefined {
+  const macKeys = keys.filter(({ attributes: { sign, verify, decrypt } }) => (sign || verify) && !decrypt);
+  if (macKeys.length === 0) return undefined;
+  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under "leave".`;
+}
+
+/**
+ * Returns the stages for certificates, public keys and data objects. The check reports the objects that no stage can
+ * copy between these devices.
+ */
+export async function otherStages(
+  work: OpenMigration,
+  { isNeeded, listed }: Pick<FoundStages, 'isNeeded' | 'listed'>,
+): Promise<readonly Stage[]> {
+  const { migration, from, to } = work;
+  const stages: Stage[] = [];
+  const isAnyListed = listed === null || [...listed.keys()].some((name) => objectIn(name) !== null);
+  if (canCopyObjects(from, to) && isAnyListed && (await mayHaveObjects(work))) {
+    const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
+    const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
+      source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
+    );
+    // Data objects wait for the consent to plaintext, and must not hold up the others.
+    for (const group of groupBy(objects, (each) => each.class === 'data').values())
+      stages.push({ ...stage, keyList: chosenKeys(group, listed) });
+  }
+  const hasFiles =
+    existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => !name.startsWith('.'));
+  if (hasFiles && isKind(to, 'key-generator'))
+    stages.push({
+      name: 'certificates',
+      playbook: await playbookOf(work, 'certificates'),
+      input: { files: join(migration.certificates, '*') },
+    });
+  return stages;
+}
+
+/**
+ * Returns false only if the old device reports that every object belongs to a key. The stage for other objects then
+ * needs no plan.
+ */
+async function mayHaveObjects(work: OpenMigration): Promise<boolean> {
+  // An external adapter need not list other objects, and an absent list would look like an empty one.
+  if (work.from.plugIn !== undefined) return true;
+  const objects = await loneObjects(work).catch(operatorError);
+  return objects instanceof KeyferryError || objects.length > 0;
+}
+
+/** The stages that convert the files of each manifest, and after them those that put the results in place. */
+export async function fileStages(
+  work: OpenMigration,
+  { manifests, listed }: Pick<FoundStages, 'manifests' | 'listed'>,
+): Promise<readonly Stage[]> {
+  const { from, to } = work;
+  if (!isKind(from, 'kek-holder') || !isKind(to, 'kek-holder')) return [];
+  const [converting, committing]: [Stage[], Stage[]] = [[], []];
+  for (const [name, { path, keysWithFiles }] of manifests) {
+    const isRefused = name === 'data' && !canReencryptFiles(from, to);
+    // Whole files can be re-encrypted only between two tokens. Another source needs no stage for them if the new device
+    // has PKCS#11, because the copy of a key decrypts the files unchanged. For other new devices the stage stays, so
+    // that its plan refuses the files and says what to do.
+    if (keysWithFiles?.length === 0 || (isRefused && isKind(to, 'pkcs11'))) continue;
+    const fields = { input: { manifest: path }, ...(keysWithFiles && { keyList: chosenKeys(keysWithFiles, listed) }) };
+    converting.push({ name, playbook: await playbookOf(work, name), ...fields });
+    if (!isRefused) committing.push({ name: 'cut-over', playbook: await playbookOf(work, 'cut-over'), ...fields });
+  }
+  return [...converting, ...committing];
+}

@@ -1,0 +1,236 @@
+/** The parts that `migrate` and `retire` share: the keys of a migration, and its own runs. */
+
+import { relative } from 'node:path';
+import type { DeviceSettings } from '../../device/adapter.ts';
+import { listedName } from '../../plan/selection/listed-keys.ts';
+import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
+import { routesBetween } from '../../playbook/shipped.ts';
+import { isConverting, OWN_INPUTS, STAGE_NAMES } from '../../playbook/stages.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
+import { keptName } from '../../primitives/keys/compact-record.ts';
+import { requireKnownHash } from '../../primitives/keys/hmac-hash.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { suggestion } from '../../primitives/schema/nearest.ts';
+import { pinnedDocument } from '../../records/plans/digest.ts';
+import { factLines } from '../../records/plans/facts.ts';
+import type { KeyList, Listing } from '../../records/plans/key-list.ts';
+import { migrationOf, type PlanHead, stageOf } from '../../records/plans/model.ts';
+import type { RunResult } from '../../workflows/engine.ts';
+import type { Caller } from '../caller.ts';
+import { namedDevice } from '../devices/open-devices.ts';
+import { runsIn } from '../project/find-run.ts';
+import { readDevices } from '../project/read-devices.ts';
+import { recordMigration } from '../project/read-migration.ts';
+import { recordOf, withRecord } from '../project/read-run.ts';
+import { continueRun } from '../runs/continue-run.ts';
+import { keyListOf } from '../runs/ready-run.ts';
+import type { Follow } from '../runs/start-run.ts';
+import { isOver } from '../status/run-record.ts';
+import { hasCorrectedRows, hasTouchedFiles } from './outdated-run.ts';
+import { playbookOf } from './playbook-changes.ts';
+import { givenInputs } from './stage.ts';
+import type { MigrationOptions, Work } from './work.ts';
+
+export interface OpenMigration extends Work {
+  readonly from: DeviceSettings;
+  readonly to: DeviceSettings;
+  /** The names of the simulated ones among the old, the new and the escrow device. */
+  readonly simulated: readonly string[];
+  /** Has the serial number of the old device as soon as the command has surveyed it. */
+  readonly surveyed: { serial?: string };
+  readonly list: KeyList | undefined;
+  /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
+  readonly mover: string | undefined;
+  /** The paths of the CSRs that the runs of this command have written so far. */
+  readonly requests: readonly string[];
+  /** The same for the public keys of new pairs. */
+  readonly publicKeyFiles: readonly string[];
+}
+
+/** Reads and checks all files of the migration, records where it is, and opens no device. */
+export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
+  const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
+  const migration = readMigration(options.migration);
+  if (Object.keys(options.device).length > 0)
+    throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
+  refuseTrustInput(options.input, options.migration);
+  const file = await readDevices(options);
+  const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
+  const mover = routesBetween(from, to).find(({ isGeneral }) => isGeneral)?.name;
+  const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
+  const given = Object.keys(givenInputs(work));
+  requireKnownChanges(givenInputs(work));
+  requireKnownHash(givenInputs(work));
+  await requireKnownOmissions(givenInputs(work));
+  const known = new Set<string>(OWN_INPUTS);
+  const hasOwnInputsOnly = given.every((name) => known.has(name));
+  const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
+  for (const stage of hasOwnInputsOnly && migration.playbooks === undefined ? [] : stages)
+    for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
+      known.add(name);
+  for (const name of given) {
+    const hint =
+      name === 'prefix'
+        ? 'Choose the keys with a list under keys.'
+        : (suggestion(name, known) ?? 'No playbook of this migration has it. Remove it.');
+    if (name === 'prefix' || !known.has(name))
+      throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
+        hint,
+      });
+  }
+  // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
+  const list =
+    options.plan === undefined
+      ? await keyListOf({ keys: migration.keys, sheet: migration.sheet, wave: options.wave })
+      : undefined;
+  for (const note of (list !== undefined && 'rows' in list && list.notes) || []) await work.caller.notice(note);
+  if (!options.dryRun) await recordMigration(options.home, migration);
+  const written: WrittenFiles = { requests: [], publicKeyFiles: [] };
+  const followRun: Follow = async (begin) => {
+    const result = await follow(begin);
+    if (factLines(result.plan.each, 'certificate-request').length > 0)
+      await addWrittenFiles(options.home, result.run, written);
+    return result;
+  };
+  const simulated = [from.name, to.name, migration.escrow ?? []]
+    .flat()
+    .filter((name) => file.devices[name]?.driver === 'simulated');
+  const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
+  return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, list, ...written };
+}
+
+function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {
+  const unknown = allowedChanges(inputs).find((name) => sortedChanges([name]).length === 0);
+  if (unknown === undefined) return;
+  throw new KeyferryError('input-invalid', `allow_changed has no difference ${unknown}; nothing was done.`, {
+    hint: `Choose among: ${CHANGE_NAMES.join(', ')}. To accept one issuer, write issuer: and its common name.`,
+  });
+}
+
+async function requireKnownOmissions({ csr_without: text }: Readonly<Record<string, string>>): Promise<void> {
+  if (text === undefined) return;
+  const { OMITTABLE, omissionProblem } = await import('../../device/certificate-files.ts');
+  const problem = omissionProblem(text);
+  if (problem !== null)
+    throw new KeyferryError('input-invalid', `${problem}; nothing was done.`, { hint: `Choose among: ${OMITTABLE}.` });
+}
+
+type WrittenFiles = Readonly<Record<'requests' | 'publicKeyFiles', string[]>>;
+
+async function addWrittenFiles(home: string, run: string, written: WrittenFiles): Promise<void> {
+  await withRecord(home, run, async (record) => {
+    for await (const { item } of record.items(['replaced', 'migrated'])) {
+      const { request, publicKey } = record.textsOf(item.index);
+      if (request !== undefined) written.requests.push(relative('.', request));
+      if (publicKey !== undefined) written.publicKeyFiles.push(relative('.', publicKey));
+    }
+  });
+}
+
+/** All keys without a row share this object. */
+export const UNLISTED: Listing = {};
+
+export const listingOf = (key: Locator, listed: ReadonlyMap<string, Listing> | null): Listing =>
+  listed?.get(locatorName(key)) ?? listed?.get(listedName(key)) ?? UNLISTED;
+
+/** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
+export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
+  return { found: new Map(keys.map((key) => [keptName(key), listingOf(key, listed)])) };
+}
+
+/**
+ * Continues the unfinished runs of these stages, oldest first, and stops at the first run that does not finish. For all
+ * other unfinished runs, it only prints a notice. `digest` is that of the plan file, if the command has one. Rejects
+ * with `plan-blocked` if one of these stages has an unfinished run that does not come from that file.
+ */
+export async function resumeOwnRuns(
+  work: Work,
+  isWanted: (stage: string) => boolean,
+  digest?: string,
+): Promise<readonly RunResult[]> {
+  const { caller, migration, options } = work;
+  const results: RunResult[] = [];
+  for (const run of (await runsIn(options.home)).toReversed()) {
+    // The check names the runs that cannot be read.
+    const record = await recordOf(options.home, run).catch(operatorError);
+    if (record instanceof KeyferryError || isOver(record.state)) continue;
+    const [owner, stage] = [migrationOf(record.plan), stageOf(record.plan)];
+    const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
+    if (isOwn && digest !== undefined && record.plan.migrationPlan?.digest !== digest) {
+      const message = `Run ${run} (${record.plan.playbook}) is unfinished, and is not part of this plan, so the plan cannot start.`;
+      const hint = `End that run with "keyferry cancel ${run}", or finish it with "keyferry resume ${run}". Then repeat this command.`;
+      if (!options.dryRun) throw new KeyferryError('plan-blocked', `${message} No run was started.`, { hint });
+      await caller.notice(`${message} ${hint}`);
+      continue;
+    }
+    if (isOwn && digest === undefined && stage !== 'share' && (await hasOtherWaves(options, run))) {
+      await caller.notice(
+        `Run ${run} (${record.plan.playbook}) is unfinished, and has keys of another wave. Continue it with: keyferry resume ${run}`,
+      );
+      continue;
+    }
+    if (!isOwn || options.dryRun) {
+      const isOthers = owner !== undefined && owner !== migration.migration && !record.isRollback;
+      const way = isOthers
+        ? `It belongs to the migration ${owner}, which continues it`
+        : `Continue it with: keyferry resume ${run}`;
+      const next = isOwn ? 'Without --dry-run, this command continues it' : way;
+      await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
+      continue;
+    }
+    const manifest = stage === 'deks' ? migration.deks : migration.data;
+    const isOutdated =
+      isConverting(stage) &&
+      ((await hasTouchedFiles(options.home, run)) || (await hasCorrectedRows(options.home, run, manifest)));
+    if (isOutdated)
+      await caller.notice(
+        `Files of run ${run} (${record.plan.playbook}) have been written since its plan, or their rows have changed. The run is cancelled and keeps its results, and the other files are planned again.`,
+      );
+    else await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
+    const how = { run, mode: isOutdated ? 'cancel' : 'resume', concurrency: options.concurrency ?? null } as const;
+    const migrationInputs = stage === 'retire-3' ? await withWaitingTime(work, record.plan) : options.input;
+    const result = await continueRun(
+      caller,
+      { ...options, migrationInputs, input: secretsOf(work, record.plan) },
+      how,
+      work.follow,
+    );
+    const isClosed = isOutdated && isOver(result.state) && result.leftovers.length + result.counts.needsAttention === 0;
+    if (!isClosed) results.push(result);
+    if (!isOver(result.state)) break;
+  }
+  return results;
+}
+
+async function hasOtherWaves({ home, wave }: MigrationOptions, run: string): Promise<boolean> {
+  if (wave === undefined) return false;
+  const { isInWave } = await import('../../plan/selection/read-key-list.ts');
+  return await withRecord(home, run, async (record) => {
+    for await (const { item } of record.items()) {
+      const { source, action } = item;
+      if (action !== 'move' || source.kind !== 'key') continue;
+      // Public keys and other objects follow their keys, and have no wave of their own.
+      const hasRow = source.wave !== undefined || ['secret', 'private'].includes(source.record.class);
+      if (hasRow && !isInWave(source, wave)) return true;
+    }
+    return false;
+  });
+}
+
+/** Adds the waiting time of today's playbook to the typed inputs, unless the operator has chosen one. */
+async function withWaitingTime(work: Work, plan: PlanHead): Promise<Readonly<Record<string, string>>> {
+  const { input } = work.options;
+  if (givenInputs(work).after_days !== undefined || plan.typedInputs?.includes('after_days')) return input;
+  const days = (await playbookOf(work, 'retire-3')).inputs.after_days?.default;
+  return typeof days === 'number' ? { ...input, after_days: `${days}` } : input;
+}
+
+/**
+ * A resumed run takes its inputs from its plan. Only the secret inputs are passed again, because no plan stores them.
+ */
+function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>> {
+  const { inputs = {} } = pinnedDocument(plan) as { readonly inputs?: Readonly<Record<string, { type?: string }>> };
+  return Object.fromEntries(Object.entries(givenInputs(work)).filter(([name]) => inputs[name]?.type === 'secret'));
+}

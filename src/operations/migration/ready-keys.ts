@@ -1,0 +1,86 @@
+/** Sorts the keys for which nothing but their retirement is left by the step that each needs next. */
+import type { KeyEntry, KeyView } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { FollowedMigration } from '../status/followed-migration.ts';
+import type { Context } from '../status/object-needs.ts';
+import { encrypts, nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../status/retirement.ts';
+import { isLeftAlone, isRetiredByStatement } from '../status/working-keys.ts';
+import type { Parts } from './result.ts';
+import type { Stage } from './stage.ts';
+
+export class ReadyKeys {
+  readonly #keys: readonly KeyView[];
+  readonly #ledger: Ledger;
+  readonly #migration: FollowedMigration;
+  readonly #steps = new Map<KeyView, RetirementStep>();
+
+  constructor(keys: readonly KeyView[], { ledger, migration }: Context) {
+    this.#keys = keys;
+    this.#ledger = ledger;
+    this.#migration = migration;
+    for (const key of keys) {
+      const entry = ledger.find(key);
+      if (entry !== undefined && isLeftAlone(entry, migration)) continue;
+      this.#steps.set(key, this.#isWorking(key) ? nextStepOfWorking(entry) : nextStepOfSeen(key, entry));
+    }
+  }
+
+  before(step: RetirementStep): readonly KeyView[] {
+    return this.#keys.filter((key) => this.#steps.get(key) === step);
+  }
+
+  dueFor(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
+    const due = this.#upTo(step).filter((key) => !this.#isBehind(key, step, skipWait));
+    return step === 2 ? due.filter((key) => !this.#lacksStatement(key)) : due;
+  }
+
+  /** Returns the keys that wait for an earlier step, and stay out of the plan. */
+  behind(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
+    return this.#upTo(step).filter((key) => this.#isBehind(key, step, skipWait));
+  }
+
+  /** False if step 2 only records the statement for these keys. */
+  switchesOffAny(keys: readonly KeyView[]): boolean {
+    return keys.some((key) => !this.#isWorking(key));
+  }
+
+  /** The playbook of step 2 gets the statement only if one of its keys needs it. */
+  inputFor(keys: readonly KeyView[]): Stage['input'] {
+    return { unused: keys.some((key) => this.#isWorking(key)) ? (this.#migration.choices.unused ?? '') : '' };
+  }
+
+  entriesOf(keys: readonly KeyView[]): readonly KeyEntry[] {
+    return keys.flatMap((key) => this.#ledger.find(key) ?? []);
+  }
+
+  get standing(): Omit<NonNullable<Parts['standing']>, 'destroyed' | 'stillNeeded'> {
+    const ordinary = (step: RetirementStep): number => this.before(step).filter((key) => !this.#isWorking(key)).length;
+    const counts = { inUse: ordinary(1), decryptOnly: ordinary(2), switchedOff: ordinary(3) };
+    const leftAlone = this.#keys.length - this.#steps.size;
+    if (!this.#migration.choices.isWithoutSwitchOff)
+      return leftAlone === 0 ? counts : { ...counts, working: leftAlone };
+    const statedUnused = this.before(3).length - counts.switchedOff;
+    return { ...counts, working: this.#keys.filter((key) => this.#isWorking(key)).length - statedUnused, statedUnused };
+  }
+
+  #upTo(step: RetirementStep): readonly KeyView[] {
+    return this.#keys.filter((key) => (this.#steps.get(key) ?? Number.POSITIVE_INFINITY) <= step);
+  }
+
+  /** With its waiting time, the plan of step 3 says itself what each key has missed. */
+  #isBehind(key: KeyView, step: RetirementStep, skipWait: boolean): boolean {
+    if (this.#steps.get(key) === step) return false;
+    return step === 2 ? encrypts(key.uses) : skipWait;
+  }
+
+  #lacksStatement(key: KeyView): boolean {
+    if (!this.#isWorking(key)) return false;
+    return (
+      this.#migration.choices.unused === undefined || this.#ledger.find(key)?.objection?.needsNewStatement === true
+    );
+  }
+
+  #isWorking(key: KeyView): boolean {
+    return isRetiredByStatement(key, this.#migration);
+  }
+}

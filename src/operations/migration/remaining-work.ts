@@ -1,0 +1,137 @@
+/** Turns the objects that the last check of `migrate` still needs into the tasks for which the command waits. */
+
+import { isKind } from '../../device/adapter.ts';
+import { canCopyObjects } from '../../device/migration-abilities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import { unlistedTasks } from '../status/command-tasks.ts';
+import type { Context } from '../status/object-needs.ts';
+import { checkedObject, nameOfObject } from '../status/open-objects.ts';
+import { openWorkOf } from '../status/open-work.ts';
+import { mergeTasks, type Task, type TaskKind } from '../status/tasks.ts';
+import type { CheckedObject } from './check/check-device.ts';
+import type { FoundStages } from './find-stages.ts';
+import { isListed } from './listed-objects.ts';
+import type { PlannedStages } from './planned-stages.ts';
+import type { OpenMigration } from './progress.ts';
+import type { GivenConsents } from './stage-status.ts';
+import { awaitsRecipient } from './stage-status.ts';
+import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
+
+interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests'> {
+  readonly planned: PlannedStages;
+  readonly stageTasks: StageTasks;
+  readonly given: GivenConsents;
+}
+
+interface OwnObject {
+  readonly object: CheckedObject;
+  readonly obstacle: TaskKind | undefined;
+}
+
+/** Keeps nothing of the plans, so that their memory is free when `tasksIn` gets the ledger. */
+export class RemainingWork {
+  readonly #work: OpenMigration;
+  readonly #own: OwnObject[] = [];
+  /** The objects of other waves, and those that no list names. */
+  readonly #others: CheckedObject[] = [];
+  readonly #planned: readonly Task[];
+  readonly #lacksOption: boolean;
+  readonly #remarks: Partial<Record<TaskKind, readonly string[]>>;
+
+  /** `objects` are those for which the old device is still needed. */
+  constructor(work: OpenMigration, objects: readonly CheckedObject[], attempt: Attempt) {
+    const { planned, stageTasks, given, listed, versions } = attempt;
+    const hasOpenFile = objects.some(({ result }) => result.file !== undefined);
+    const options = optionTasks(planned.statuses, given, hasOpenFile ? planned.unrecordedFiles : 0);
+    const waitsForPlaintext = plaintextTest(attempt);
+    for (const object of objects) {
+      const version = 'key' in object ? versions.stateOf(object.key) : undefined;
+      if (version !== undefined) this.#own.push({ object, obstacle: `${version}-versions` });
+      else if (!isListed(object, listed)) this.#others.push(object);
+      else if (object.result.finding !== 'only-here') this.#own.push({ object, obstacle: undefined });
+      else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : inputOf(object, stageTasks) });
+    }
+    const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
+    this.#work = work;
+    this.#planned = [...stageTasks.inputs, ...options];
+    this.#lacksOption = options.length > 0 || planned.statuses.some(awaitsRecipient);
+    this.#remarks = {
+      certificates: [
+        ...ignoredFiles(planned),
+        ...waitingMessages(planned),
+        ...unwrittenRequests(work, attempt.dueRequests),
+      ],
+      escrow: blockedStages(planned),
+      decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
+    };
+  }
+
+  tasksIn(context: Context): readonly Task[] {
+    const objects = this.#own.map(({ object, obstacle }) => ({ ...checkedObject(object, context.ledger), obstacle }));
+    const { tasks } = openWorkOf(objects, { ...context, attempt: { lacksOption: this.#lacksOption } });
+    return mergeTasks(tasks, [...this.#planned, ...this.#unlisted(context)]).map((task) => ({
+      ...task,
+      remarks: [...task.remarks, ...(this.#remarks[task.kind] ?? [])],
+    }));
+  }
+
+  /** The migration does not wait for such objects, because a list may cover only a part of the device. */
+  #unlisted({ ledger, migration: { choices } }: Context): readonly Task[] {
+    const { list, options } = this.#work;
+    // A wave has only some rows of the list.
+    const isWhole = options.wave === undefined;
+    const unlisted = this.#others.filter((object) => isWhole || choices.whyUnlisted(nameOfObject(object)) !== null);
+    return list === undefined ? [] : unlistedTasks(unlisted.map((object) => checkedObject(object, ledger)));
+  }
+}
+
+const inputOf = (object: CheckedObject, stageTasks: StageTasks): TaskKind | undefined =>
+  'key' in object ? stageTasks.inputFor(locatorName(object.key.locator)) : undefined;
+
+/** Returns a function that is true for an object whose stage lacks only `--allow-plaintext`. */
+function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => boolean {
+  const exposing = given.allowPlaintext ? [] : exposingStages(planned.statuses);
+  const copiesData = exposing.some(({ stage }) => stage === 'objects');
+  // Only stages that have not run are exposing, so none of them has released its list.
+  const lists = planned.stages.flatMap((stage) => {
+    const plan = planned.statusOf(stage);
+    const { keyList, playbook } = stage;
+    const isWaiting = exposing.includes(plan) && plan.summary.skip === 0 && playbook.over?.kind === 'keys';
+    return isWaiting && keyList !== undefined && 'found' in keyList ? [keyList.found] : [];
+  });
+  return (object) =>
+    lists.some((keys) => isListed(object, keys)) || (copiesData && 'other' in object && object.other.kind === 'data');
+}
+
+const waitingMessages = ({ statuses }: PlannedStages): readonly string[] =>
+  statuses.some(awaitsRecipient)
+    ? ['The listed CMS messages wait for them, because they will name them as their recipient.']
+    : [];
+
+function ignoredFiles({ statuses }: PlannedStages): readonly string[] {
+  const names = statuses.flatMap(({ strayFiles }) => strayFiles);
+  return names.length === 0 ? [] : [`These files there are no certificates: ${firstNames(names, 3)}.`];
+}
+
+/** A plan file does only what it has promised. */
+function unwrittenRequests({ options, requests }: OpenMigration, labels: readonly string[]): readonly string[] {
+  if (options.plan === undefined || labels.length === 0 || requests.length > 0) return [];
+  return [`The CSR for ${firstNames(labels, 3)} is missing or outdated. A new plan writes it again.`];
+}
+
+function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObject[]): readonly string[] {
+  const left = objects.filter(({ result }) => result.finding === 'only-here');
+  const jobs: string[] = [];
+  if (left.some((each) => 'key' in each) && !isKind(to, 'key-generator')) jobs.push('replaces keys');
+  if (left.some((each) => 'other' in each) && !canCopyObjects(from, to)) jobs.push('copies other objects');
+  const hasSecretKey = left.some((each) => 'key' in each && each.key.locator.class === 'secret');
+  if (hasSecretKey && isKind(from, 'vault') && isKind(to, 'kms'))
+    jobs.push('moves AES and HMAC keys, so migrate those to an HSM first');
+  return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
+}
+
+const blockedStages = ({ statuses }: PlannedStages): readonly string[] =>
+  statuses.some(({ summary }) => summary.block > 0)
+    ? ['First correct what the plan has blocked, and then repeat this command.']
+    : [];

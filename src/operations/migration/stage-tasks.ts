@@ -1,0 +1,135 @@
+/** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
+
+import { listedName } from '../../plan/selection/listed-keys.ts';
+import { isConverting } from '../../playbook/stages.ts';
+import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { hasCause } from '../../records/plans/causes.ts';
+import { namedKey, namedSuccessorIn } from '../../records/plans/key-list.ts';
+import { isLostUse } from '../../records/plans/lost-uses.ts';
+import type { Plan, PlanItem } from '../../records/plans/model.ts';
+import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../status/command-tasks.ts';
+import type { Task } from '../status/tasks.ts';
+import type { Stage } from './stage.ts';
+import type { GivenConsents } from './stage-status.ts';
+import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
+
+/** Each row has the cause of a block, and the task that asks for the input. */
+const CHOICES = [
+  ['lacks-usage', 'usage'],
+  ['lacks-hash', 'hash'],
+  ['lacks-subject', 'subject'],
+] as const;
+const INPUTS = [
+  ...CHOICES,
+  ['lost-certificates', 'lost-certificates'],
+  ['lost-restrictions', 'lost-restrictions'],
+] as const;
+
+export class StageTasks {
+  /** The keys that are blocked until the migration has an input, by `locatorName`. */
+  readonly #blocked = new Map<string, readonly BlockedKey[]>();
+  /** The keys that get their escrow copies from the plans, by `listedName`. */
+  readonly #escrowed = new Set<string>();
+  readonly #allowedLosses: readonly string[];
+  readonly #lost = new Set<string>();
+  #weakened = 0;
+  /** The number of keys whose named successors exist, so that the plans adopt them. */
+  adopting = 0;
+
+  constructor(allowedLosses: readonly string[]) {
+    this.#allowedLosses = allowedLosses;
+  }
+
+  add({ name }: Stage, { head, items }: Plan): void {
+    for (const item of items) if (item.action === 'block') this.#addBlocked(item);
+    for (const { action, source } of name === 'escrow' && head.blocks.length === 0 ? items : [])
+      if (action === 'move' && source.kind === 'key') this.#escrowed.add(listedName(source.record.locator));
+    this.adopting += items.filter(isAdopting).length;
+    // No application uses the copies on the escrow device.
+    const differences = name === 'escrow' ? [] : (head.differences ?? []);
+    const losses = differences.filter((each) => isLostUse(each) && !this.#allowedLosses.includes(each.attribute));
+    for (const { attribute } of losses) this.#lost.add(attribute);
+    // Each key is in one group, and counts once however many uses it loses.
+    for (const group of groupBy(losses, ({ usage, allLost }) => `${usage}/${allLost}`).values())
+      this.#weakened += Math.max(...group.map(({ count }) => count));
+  }
+
+  #addBlocked(item: PlanItem): void {
+    const { source, causes = [] } = item;
+    // No input lifts the refusal of a type.
+    if (source.kind !== 'key' || hasCause(item, 'refused-type')) return;
+    const name = namedKey(source.record);
+    const object = { name, label: shownName(source.record), hasArrived: false };
+    const inputs = INPUTS.filter(([code]) => hasCause(item, code)).map(([code, input]) => {
+      const values = causes.flatMap((cause) => (cause.code === code && cause.values) || []);
+      return { input, values, object };
+    });
+    if (inputs.length > 0) this.#blocked.set(locatorName(name), inputs);
+  }
+
+  /** Takes the keys out of a foreseen task for which the plans do that task. `certified` has their `listedName`. */
+  remainderOf(task: Task, certified: ReadonlySet<string>): readonly Task[] {
+    if (task.kind === 'escrow') return without(task, this.#escrowed);
+    return task.kind === 'certificates' || task.kind === 'changed-certificates' ? without(task, certified) : [task];
+  }
+
+  /** Returns the input for which the key with this `locatorName` is blocked. */
+  inputFor(name: string): BlockedKey['input'] | undefined {
+    return this.#blocked.get(name)?.[0]?.input;
+  }
+
+  get inputs(): readonly Task[] {
+    return inputTasks([...this.#blocked.values()].flat());
+  }
+
+  /** After the runs, the check names the uses that are really lost. */
+  get futureLosses(): readonly Task[] {
+    return lossTasks(this.#weakened, [...this.#lost]);
+  }
+}
+
+function without(task: Task, settled: ReadonlySet<string>): readonly Task[] {
+  const objects = task.objects.filter(({ name }) => !settled.has(listedName(name)));
+  // A large task names only its first objects.
+  const count = task.count > task.objects.length ? Math.max(objects.length, task.count - settled.size) : objects.length;
+  const isDue = task.isDue && (count > objects.length || objects.some(({ hasArrived }) => hasArrived));
+  return count === 0 ? [] : [{ ...task, objects, count, isDue }];
+}
+
+/** True if a plan blocks the item until the operator chooses how its new key is made. */
+export const lacksChoice = (item: PlanItem): boolean => CHOICES.some(([code]) => hasCause(item, code));
+
+const isAdopting = ({ action, source }: PlanItem): boolean =>
+  action === 'move' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;
+
+const isOpen = (status: StageStatus): boolean => status.state !== 'started' && expectsWork(status);
+
+export const exposingStages = (stages: readonly StageStatus[]): readonly StageStatus[] =>
+  stages.filter((stage) => isOpen(stage) && willExpose(stage));
+
+/** Returns the tasks of the stages that have not run, and that need an option which the operator has not given. */
+export function optionTasks(
+  stages: readonly StageStatus[],
+  given: GivenConsents,
+  unrecordedFiles = 0,
+): readonly Task[] {
+  const exposing = given.allowPlaintext ? [] : exposingStages(stages);
+  // A cut-over that was planned before its files has no results if the stage that converts them was blocked.
+  const isConverted = stages.some(({ stage, state }) => isConverting(stage) && state !== 'planned');
+  const committing = stages.filter(
+    (each) => each.stage === 'cut-over' && !given.cutOver && isOpen(each) && (each.summary.move > 0 || isConverted),
+  );
+  const amountsOf = (all: readonly StageStatus[]) => all.map((stage) => ({ noun: stage.noun, count: amountOf(stage) }));
+  const isUnfinished = !given.cutOver && committing.length === 0 && unrecordedFiles > 0;
+  // One blocked file stops the cut-over of all files, so the option would not help.
+  const isHeldUp = exposing.length === 0 && committing.some((cutOver) => hasBlockedFile(cutOver, stages));
+  const committed = isUnfinished ? [{ noun: 'file', count: unrecordedFiles }] : amountsOf(isHeldUp ? [] : committing);
+  return consentTasks(amountsOf(exposing), committed, stages.some(awaitsRecipient));
+}
+
+/** A cut-over that was planned before its files does not know yet which of them will lack a result. */
+function hasBlockedFile(cutOver: StageStatus, stages: readonly StageStatus[]): boolean {
+  const plans = cutOver.state === 'later' ? stages.filter(({ stage }) => isConverting(stage)) : [cutOver];
+  return plans.some(({ state, summary }) => state !== 'later' && summary.block > 0);
+}

@@ -1,0 +1,92 @@
+/**
+ * Remembers what the plans of several playbooks say about each key of a device. The plans themselves would need several
+ * times more memory, so nobody has to keep them.
+ */
+
+import type { SurveyPlan } from '../../../plan/make-plan.ts';
+import type { KeyRecord } from '../../../primitives/keys/key-record.ts';
+import { hasCause } from '../../../records/plans/causes.ts';
+import type { Choice } from './routes.ts';
+
+export class PlannedRoutes {
+  /** The name of the device to which the plans move keys. */
+  readonly #target: string;
+  readonly #routes = new Map<string, Choice>();
+  /** For keys that no plan can move: the playbook that moves them if somebody accepts that restrictions get lost. */
+  readonly #lossy = new Map<string, string>();
+
+  /** Maps the label of a key with versions to the name of its oldest version. */
+  readonly #oldest = new Map<string, string>();
+
+  constructor(target: string) {
+    this.#target = target;
+  }
+
+  /** The route of a key comes from the first plan that moves it or finds it on the target. */
+  add({ head, items }: SurveyPlan): void {
+    const { playbook, exposesPlaintext } = head;
+    const [obstacle] = head.blocks;
+    const to = this.#target;
+    const clear = exposesPlaintext ? ', and it passes through this computer in plaintext' : '';
+    const moving = { reason: `${playbook} moves it to ${to}${clear}`, to, by: playbook };
+    const move: Choice = { route: 'move', ...moving };
+    const movePair: Choice = { route: 'move-pair', ...moving };
+    const there: Choice = { route: 'nothing', reason: `is already on ${to}`, to };
+    for (const { action, reason, source, causes } of items) {
+      if (source.kind !== 'key') continue;
+      const name = nameOf(source.record);
+      if (source.record.versions !== undefined) this.#oldest.set(source.record.label, name);
+      // A key still has to move if only another key with its name has arrived.
+      const isBehindNamesake = action === 'move' && this.#routes.get(name) === there;
+      if (!this.#isOpen(name) && !isBehindNamesake) continue;
+      if (action === 'duplicate') this.#routes.set(name, there);
+      else if (hasCause({ causes }, 'refused-type') && obstacle === undefined)
+        this.#routes.set(name, { route: 'decide', reason: reason ?? '', refusesType: true });
+      else if (action !== 'move' || obstacle !== undefined)
+        this.#routes.set(name, { route: 'decide', reason: obstacle ?? reason ?? `cannot move to ${to}` });
+      else this.#routes.set(name, source.record.class === 'private' ? movePair : move);
+    }
+  }
+
+  /** Adds a plan that lets the copies lose restrictions. */
+  addLossy({ head, items }: SurveyPlan): void {
+    if (head.blocks.length > 0) return;
+    for (const { action, source } of items) {
+      if (action !== 'move' || source.kind !== 'key') continue;
+      const name = nameOf(source.record);
+      if (this.#isOpen(name)) this.#lossy.set(name, head.playbook);
+    }
+  }
+
+  /**
+   * Undefined if no plan has the key. The route `decide` means that no plan can move the key. Its reason says why. With
+   * `by`, that playbook moves the key if somebody accepts that the copy loses restrictions.
+   */
+  of(record: KeyRecord): Choice | undefined {
+    const own = nameOf(record);
+    // A playbook that keeps the versions together has an item only for the oldest one.
+    const isAlong = record.versionOf !== undefined && !this.#routes.has(own);
+    const name = isAlong ? (this.#oldest.get(record.versionOf) ?? own) : own;
+    const choice = this.#routes.get(name);
+    const by = this.#lossy.get(name);
+    return choice?.route !== 'decide' || by === undefined ? choice : { ...choice, to: this.#target, by };
+  }
+
+  /**
+   * True if no further plan can change the route of one of these keys. No playbook moves public and non-exportable
+   * keys.
+   */
+  hasRoutes(keys: readonly KeyRecord[]): boolean {
+    return keys.every((key) => key.class === 'public' || !key.exportable || !this.#isOpen(nameOf(key)));
+  }
+
+  #isOpen(name: string): boolean {
+    const route = this.#routes.get(name)?.route;
+    return route === undefined || route === 'decide';
+  }
+}
+
+/**
+ * Identifies a key in the inventory and in the plans. Keys with the same class, type, id and label get the same route.
+ */
+const nameOf = ({ locator }: KeyRecord): string => [locator.class, locator.type, locator.id, locator.label].join('/');

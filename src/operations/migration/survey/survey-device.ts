@@ -1,0 +1,385 @@
+/** Asks a device and its destinations how each key can get there, or what must replace it. Changes no device. */
+
+import { randomBytes } from 'node:crypto';
+import { fileURLToPath } from 'node:url';
+import {
+  type AdapterSpec,
+  type BoundDevice,
+  type DeviceSettings,
+  type Finding,
+  isKind,
+  notYet,
+  type OtherObject,
+} from '../../../device/adapter.ts';
+import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
+import { canReencryptFiles, canRetireKeys } from '../../../device/migration-abilities.ts';
+import { onCode } from '../../../device/proof/material.ts';
+import { Gate } from '../../../gate/gate.ts';
+import { followRenamedKeys } from '../../../gate/renamed-keys.ts';
+import { makeSurveyPlan } from '../../../plan/make-plan.ts';
+import type { MakePlanOptions } from '../../../plan/plan-options.ts';
+import { type ReplacedSigner, signerSentences, signersAmong } from '../../../plan/retirement/replaced-signers.ts';
+import { keyRefOf } from '../../../plan/selection/sources.ts';
+import { isGeneratedAgain, recordedSuccessor } from '../../../plan/target/namesakes.ts';
+import { ownIdOf } from '../../../plan/target/successor-ids.ts';
+import { resolveInputs } from '../../../playbook/inputs.ts';
+import { routesBetween, type ShippedName } from '../../../playbook/shipped.ts';
+import { STAGES } from '../../../playbook/stages.ts';
+import { quantity } from '../../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { HMAC_TYPE, hasHmacType } from '../../../primitives/keys/allowed-losses.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  type Locator,
+  locatorName,
+  shownName,
+} from '../../../primitives/keys/key-record.ts';
+import { RESTRICTION_NAMES } from '../../../primitives/keys/restrictions.ts';
+import { hasFixedUses, NO_WARNING } from '../../../primitives/keys/working-key.ts';
+import type { Ledger } from '../../../records/ledger/ledger.ts';
+import { recordWorking, workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
+import { hasCause } from '../../../records/plans/causes.ts';
+import { listedRecord } from '../../../records/plans/digest.ts';
+import type { PlanItem } from '../../../records/plans/model.ts';
+import type { Caller, SessionOptions } from '../../caller.ts';
+import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
+import { editedCopies, readPlaybook } from '../../project/named-playbook.ts';
+import { packagedPlaybook, packageVersion } from '../../project/package-files.ts';
+import { readDevices } from '../../project/read-devices.ts';
+import { ledgerIn } from '../../project/read-ledger.ts';
+import { adapterOf } from '../../project/registry.ts';
+import { playbookFor } from '../../runs/bound-playbook.ts';
+import { otherObjectsOf } from '../../runs/take-inventory.ts';
+import { standsAlone } from '../check/check-device.ts';
+import { PlannedRoutes } from './planned-routes.ts';
+import {
+  byName,
+  type Destination,
+  replacingStage,
+  type Successor,
+  type SurveyedKey,
+  type SurveyRequest,
+  survey as surveyKeys,
+} from './survey.ts';
+
+export interface DeviceSurvey {
+  readonly source: BoundDevice;
+  readonly targets: readonly BoundDevice[];
+  readonly keys: readonly SurveyedKey[];
+  readonly certificates: SurveyRequest['certificates'];
+  /** Full sentences about the signing keys that need a successor, and have none yet. */
+  readonly signers?: readonly string[];
+  /** The keys that these sentences are about. */
+  readonly replacedSigners?: readonly ReplacedSigner[];
+  /** Only with `withObjects`: the objects that no key takes along. Null if the device does not list them. */
+  readonly objects?: readonly OtherObject[] | null;
+}
+
+/** `to` has the names of the destinations. All devices are closed again when this resolves. */
+export async function surveyDevice(
+  caller: Caller,
+  name: string,
+  options: SessionOptions & { readonly to: readonly string[]; readonly withObjects?: boolean },
+  knownLedger?: Ledger,
+): Promise<DeviceSurvey> {
+  const file = await readDevices(options);
+  if (options.to.includes(name)) {
+    throw new KeyferryError('usage', `${name} is the surveyed device, so it cannot be a destination.`);
+  }
+  const names = [name, ...new Set(options.to)];
+  const open = await deviceOpener(caller, { options, order: Object.keys(file.devices) });
+  const { devices, close } = await openDevices(
+    caller,
+    new Map(names.map((each) => [each, namedDevice(file, each)])),
+    open,
+  );
+  const display = await caller.showReading('keys');
+  try {
+    const [source, ...targets] = [...devices.values()];
+    if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
+    const ledger = knownLedger ?? (await ledgerIn(options.home, options));
+    const adapter = await adapterOf(source.settings, []);
+    const { trials = new Map() } = caller;
+    // The plans come first, so that their records and those of the survey are never in memory together.
+    const routes = new Map<BoundDevice, Pick<Destination, 'planned' | 'throughFiles'>>();
+    for (const target of targets)
+      routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
+    const keys: KeyRecord[] = [];
+    const at = Date.now();
+    for await (const batch of source.device.inventory({ kcv: false }))
+      display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
+    await followRenamedKeys({ ledger, old: source, keys, hasPublicKeys: true, others: targets });
+    // A migration brings its ledger, and its check records these keys.
+    const working = knownLedger === undefined ? keys.filter((key) => worksAgain(key, ledger)) : [];
+    if (working.length > 0) {
+      await recordWorking(options.home, { device: { ...source.description, name }, keys: working, at });
+      await caller.notice(workingAgainNote(name, working));
+    }
+    for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, routes, ledger);
+    const certificates = await certificatesOf(source, keys, adapter);
+    const destinations: Destination[] = [];
+    for (const [target, found] of routes) {
+      const isSameKind = target.settings.adapter === source.settings.adapter;
+      const cloning = isSameKind ? adapter.cloning : undefined;
+      destinations.push({
+        name: target.settings.name,
+        cloning: cloning ?? null,
+        lacksReencryption: !canReencryptFiles(source.settings, target.settings),
+        successors: await successorsOn(source, target, { keys, certificates, ledger }),
+        ...found,
+      });
+    }
+    const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
+    const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
+    const replaced = surveyed
+      .filter((key) => awaitsSuccessor(key, ledger))
+      .sort(byName)
+      .map(({ record }) => record);
+    const replacedSigners = await signersAmong(source, replaced);
+    const signers = signerSentences(source, replacedSigners);
+    const found = { source, targets, keys: surveyed, certificates, signers, replacedSigners };
+    if (options.withObjects !== true) return found;
+    const all = await otherObjectsOf(source);
+    const destroyed = ledger.destroyedPairs(source.description.serial);
+    return { ...found, objects: all?.filter((object) => standsAlone(object, ledger, destroyed)) ?? null };
+  } finally {
+    display.stop();
+    await close();
+  }
+}
+
+/** A cipher key whose type no destination takes needs a successor, as if it were non-exportable. */
+function withTypeRefusal(
+  key: KeyRecord,
+  routes: ReadonlyMap<BoundDevice, Pick<Destination, 'planned'>>,
+  ledger: Ledger,
+): KeyRecord {
+  if (!key.exportable || key.type !== 'des3' || key.attributes.decrypt !== true) return key;
+  const arrival = ledger.find(key)?.arrival;
+  // Once the successor exists, a plan stops at its name, and no longer tries the type.
+  const choices = [...routes].map(([{ settings, description }, { planned }]) =>
+    arrival?.kind === 'successor' && arrival.locator.serial === description.serial
+      ? { reason: `has an AES successor on ${settings.name}`, refusesType: true }
+      : planned.of(key),
+  );
+  const [first] = choices;
+  if (first === undefined || !choices.every((choice) => choice?.refusesType)) return key;
+  return { ...key, exportable: false, reason: first.reason, hasRefusedType: true };
+}
+
+const awaitsSuccessor = ({ record, route }: SurveyedKey, ledger: Ledger): boolean =>
+  route !== 'nothing' &&
+  record.versionOf === undefined &&
+  replacingStage(record) === 'replace-pairs' &&
+  ledger.find(record)?.arrival === undefined;
+
+/**
+ * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key
+ * has a route. If a plan blocks keys with restrictions or certificates, a second one accepts losses.
+ */
+async function routesTo(
+  source: BoundDevice,
+  target: BoundDevice,
+  {
+    options,
+    ...planning
+  }: { readonly options: SessionOptions } & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
+): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
+  const all = routesBetween(source.settings, target.settings);
+  // An edited copy in this folder may ask for approvals, which another playbook would leave out.
+  const edited: (typeof all)[number][] = [];
+  for (const route of all) if ((await editedCopies(route.name, options)).length > 0) edited.push(route);
+  const fitting = [...new Set([...edited, ...all])];
+  const planned = new PlannedRoutes(target.settings.name);
+  let hasRoutes = false;
+  for (const { name: by, restoredBy } of fitting) {
+    if (restoredBy !== undefined) return { planned, throughFiles: [by, restoredBy] };
+    if (hasRoutes) continue;
+    const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(`${by}.yaml`)));
+    // With an empty prefix, the playbook selects all keys.
+    const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
+    const ports = { env: {}, prompt: () => Promise.reject(new Error('a packaged playbook asked for a secret')) };
+    const from = playbook.over?.kind === 'keys' ? playbook.over.from : null;
+    const roles = Object.keys(playbook.devices);
+    const devices = new Map(roles.map((role) => [role, { ...(role === from ? source : target), role }]));
+    /** Returns true if the plan blocks keys for what their copies would lack. The plan is then no longer in memory. */
+    const addPlan = async (isLossy: boolean): Promise<boolean> => {
+      const losses = Object.entries(LOSSES).filter(([name]) => isLossy && name in playbook.inputs);
+      const request = { ...given, ...Object.fromEntries(losses) };
+      const { inputs } = await resolveInputs({ playbook, given: request, secrets: 'unused', ports });
+      let keys: readonly KeyRecord[] = [];
+      const plan = await makeSurveyPlan({
+        playbook: await playbookFor(
+          playbook,
+          new Map([...devices].map(([role, { settings }]) => [role, settings])),
+          inputs,
+        ),
+        inputs,
+        devices,
+        ...planning,
+        expectsMoves: !isLossy && !hasArrivals(planning.ledger),
+        approvers: {},
+        fingerprint: true,
+        version: packageVersion(),
+        onInventory: (all) => {
+          keys = all;
+        },
+      });
+      if (isLossy) planned.addLossy(plan);
+      else planned.add(plan);
+      hasRoutes = planned.hasRoutes(keys);
+      return plan.items.some(isBlockedForLoss);
+    };
+    if ((await addPlan(false)) && 'allow_lost' in playbook.inputs) await addPlan(true);
+  }
+  return { planned };
+}
+
+function hasArrivals(ledger: Ledger | undefined): boolean {
+  for (const { arrivals } of ledger?.keys() ?? []) if (arrivals.length > 0) return true;
+  return false;
+}
+
+/** The inputs with which a playbook accepts all losses. */
+const LOSSES = { allow_lost: [...RESTRICTION_NAMES, HMAC_TYPE].join(','), without_certificates: 'true' } as const;
+
+const isBlockedForLoss = ({ action, source, causes }: PlanItem): boolean =>
+  action === 'block' &&
+  source.kind === 'key' &&
+  (source.record.restrictions !== undefined || hasHmacType(source.record) || hasCause({ causes }, 'lost-certificates'));
+
+/** Without a destination there is no plan, so the source is asked whether it wraps its private keys at all. */
+async function withWrapRefusals(source: BoundDevice, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
+  const mechanism = 'aes-kwp';
+  if (!is(source, 'pkcs11') || !source.description.capabilities.wrap.includes(mechanism)) return keys;
+  const leaving = keys.filter((key) => key.class === 'private' && key.exportable);
+  const calls = leaving.map((key) => ({
+    key: keyRefOf(key, source.settings.name),
+    'wrapping-key': notYet('key'),
+    mechanism,
+  }));
+  const answers = await source.device.preview('wrap-key', calls, null);
+  const reasons = new Map(
+    leaving.map((key, index) => [key, answers[index]?.find(({ level }) => level === 'block')?.reason]),
+  );
+  return keys.map((key) => {
+    const reason = key.attributes.wrapWithTrusted === true ? undefined : reasons.get(key);
+    return reason === undefined ? key : { ...key, exportable: false, reason };
+  });
+}
+
+/** The actions that generate successors, each with the stage whose playbook has it. */
+const GENERATIONS = [
+  ['generate-successor', 'replace'],
+  ['generate-successor-pair', 'replace-pairs'],
+] as const;
+
+/** Asks the device `target` about a successor for each non-exportable key. */
+async function successorsOn(
+  source: BoundDevice,
+  target: BoundDevice,
+  { keys, certificates, ledger }: Required<Pick<SurveyRequest, 'keys' | 'certificates' | 'ledger'>>,
+): Promise<Destination['successors']> {
+  const successors = new Map<string, Successor>();
+  if (!is(source, 'key-store') || !is(target, 'key-generator')) return successors;
+  const devices = new Map([source, target].map((bound) => [bound.role, bound]));
+  const gate = new Gate({ ledger, devices, salt: randomBytes(16).toString('hex'), now: Date.now });
+  const stateOf = async (old: KeyRecord, findings: readonly Finding[], by: ShippedName): Promise<Successor> => {
+    const key = (await isGeneratedAgain(ledger, old, source)) ? null : await recordedSuccessor(ledger, old, target);
+    if (key !== null) return await certification(target, key, certificates.has(locatorName(old.locator)));
+    if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))
+      return (await gate.findCopy(source.role, old)) === null ? { state: 'taken', by } : { state: 'copied' };
+    const refusal = findings.find(({ level }) => level === 'block');
+    return refusal === undefined ? { state: 'possible', by } : { state: 'impossible', reason: refusal.reason };
+  };
+  for (const [action, stage] of GENERATIONS) {
+    const by = STAGES[stage].playbook;
+    const staying = keys.filter(
+      (key) =>
+        replacingStage(key) === stage &&
+        key.versionOf === undefined &&
+        (key.type !== 'other' || key.algorithm !== undefined),
+    );
+    if (staying.length === 0) continue;
+    const calls = await inParallel(staying, keysAtOnce([source, target]), async (key) => {
+      const { id } = await ownIdOf(key, { source, target });
+      return { like: { ...keyRefOf(key, source.settings.name), ...(id && { newName: { id } }) } };
+    });
+    const answers = await target.device.preview(action, calls, null);
+    await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {
+      successors.set(locatorName(old.locator), await stateOf(old, answers[index] ?? [], by).catch(unreadable));
+    });
+  }
+  const oldest = new Map(
+    keys.flatMap(({ label, locator, versions }) => (versions ? [[label, locatorName(locator)]] : [])),
+  );
+  for (const { locator, versionOf } of keys) {
+    const shared = successors.get(oldest.get(versionOf ?? '') ?? '');
+    if (shared !== undefined) successors.set(locatorName(locator), shared);
+  }
+  return successors;
+}
+
+function unreadable(error: unknown): Successor {
+  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+  return { state: 'impossible', reason: error.message };
+}
+
+/** `isCertified`: the old key has a certificate, so its successor `key` needs one too. */
+async function certification({ device }: BoundDevice, key: KeyRef, isCertified: boolean): Promise<Successor> {
+  if (!isCertified || key.locator.class !== 'private') return { state: 'there' };
+  const { outputs } = await device.perform({ action: CERTIFICATES, args: { key } });
+  if (outputs.pem !== '') return { state: 'there' };
+  const [storing = []] = await device.preview('store-certificate', [{ path: notYet('string') }], null);
+  return storing.some(({ level }) => level === 'block')
+    ? { state: 'certified-elsewhere' }
+    : { state: 'uncertified', by: 'store-certificates' };
+}
+
+const is = ({ settings }: { readonly settings: DeviceSettings }, adapter: string): boolean => isKind(settings, adapter);
+
+const CERTIFICATES = 'export-certificates';
+
+/**
+ * Maps the `locatorName` of each certified key to its certificates (PEM). The map is empty if the device does not
+ * support certificates.
+ */
+async function certificatesOf(
+  source: BoundDevice,
+  keys: readonly KeyRecord[],
+  { actions }: AdapterSpec,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  if (actions[CERTIFICATES] === undefined) return new Map();
+  const locators = new Map<string, Locator>();
+  for (const { locator, isUnclear } of keys)
+    if (locator.class === 'private' && !isUnclear) locators.set(locatorName(locator), locator);
+  const read = async ([name, locator]: [string, Locator]): Promise<[string, readonly string[]]> => {
+    const key = { kind: 'key', device: source.settings.name, locator };
+    // The plan reports the keys that share their whole name.
+    const result = await source.device
+      .perform({ action: CERTIFICATES, args: { key } })
+      .catch(onCode('key-ambiguous', null));
+    const certificates = String(result?.outputs.pem ?? '').split(/(?<=-----END CERTIFICATE-----\n)/);
+    return [name, certificates.filter(Boolean)];
+  };
+  const all = await inParallel(locators, keysAtOnce([source]), read);
+  return new Map(all.filter(([, certificates]) => certificates.length > 0));
+}
+
+/** Returns the keys that `retire` could destroy, but not switch off. */
+export function workingKeysOf({ source, keys }: Pick<DeviceSurvey, 'source' | 'keys'>): readonly KeyRecord[] {
+  if (!canRetireKeys(source.settings)) return [];
+  const working = keys.filter(({ record }) => record.class !== 'public' && hasFixedUses(record));
+  return working.map(({ record }) => record);
+}
+
+/** Returns sentences about the signing keys that need a successor, and about the keys that cannot be switched off. */
+export function surveyNotes(survey: DeviceSurvey): readonly string[] {
+  const { signers = [], source } = survey;
+  const names = workingKeysOf(survey).map(shownName).sort();
+  if (names.length === 0) return signers;
+  const keys = `${quantity(names.length, 'key')} (${firstNames(names, 3)})`;
+  return [...signers, `keyferry cannot switch off ${keys} on ${source.settings.name}, so ${NO_WARNING}.`];
+}

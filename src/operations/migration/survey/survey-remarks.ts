@@ -1,0 +1,81 @@
+/** Surveys a device for people, and also names double labels, other objects, and keys that a list lacks. */
+
+import { basename } from 'node:path';
+import { rowFinder } from '../../../plan/selection/listed-keys.ts';
+import { readKeyList } from '../../../plan/selection/read-key-list.ts';
+import { readMigration } from '../../../playbook/migration-file.ts';
+import { quantity } from '../../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { type KeyRecord, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
+import { countsAsKey } from '../../../primitives/keys/key-total.ts';
+import { readLeaveList } from '../../../records/ledger/leave-list.ts';
+import { namedKey } from '../../../records/plans/key-list.ts';
+import type { Caller, SessionOptions } from '../../caller.ts';
+import { byName } from './survey.ts';
+import { type DeviceSurvey, surveyDevice, surveyNotes } from './survey-device.ts';
+
+export interface RemarkedSurvey extends DeviceSurvey {
+  /** Full sentences about what the routes of the keys do not show. */
+  readonly remarks: readonly string[];
+}
+
+const NAMED = 5;
+
+export async function surveyWithRemarks(
+  caller: Caller,
+  name: string,
+  options: SessionOptions & { readonly to: readonly string[] },
+): Promise<RemarkedSurvey> {
+  const survey = await surveyDevice(caller, name, { ...options, withObjects: true });
+  const keys = survey.keys.map(({ record }) => record).filter(countsAsKey);
+  const unlisted = await unlistedKeys(name, keys, options.migrationFile).catch((error: unknown) => {
+    if (!(error instanceof KeyferryError)) throw error;
+    return [`The survey cannot say which keys the migration leaves out. ${error.message}`];
+  });
+  return {
+    ...survey,
+    keys: survey.keys.toSorted(byName),
+    remarks: [...surveyNotes(survey), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
+  };
+}
+
+async function unlistedKeys(device: string, keys: readonly KeyRecord[], file?: string): Promise<readonly string[]> {
+  const migration = file === undefined ? undefined : readMigration(file);
+  if (migration?.from !== device || migration.keys === undefined) return [];
+  const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }));
+  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
+  const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(shownName);
+  if (names.length === 0) return [];
+  return [
+    `${basename(migration.keys)} leaves out ${quantity(names.length, 'key')}: ${namesAndMore(names.sort(), NAMED)}. A key stays on ${device} until it has a row in that list.`,
+  ];
+}
+
+function doubleLabels(keys: readonly KeyRecord[]): readonly string[] {
+  const counts = new Map<string, number>();
+  for (const label of keys.map((key) => shownLabel(key))) counts.set(label, (counts.get(label) ?? 0) + 1);
+  const doubles: string[] = [];
+  for (const [label, many] of counts) if (label !== '' && many > 1) doubles.push(`${label} (${many} keys)`);
+  if (doubles.length === 0) return [];
+  return [
+    `Several keys have the same label: ${namesAndMore(doubles.sort(), NAMED)}. A row in a list of keys needs the id to name one of them.`,
+  ];
+}
+
+function otherObjects({ source: { settings }, objects }: DeviceSurvey, keys: number): readonly string[] {
+  const { name } = settings;
+  if (!objects)
+    return [`${name} has not listed its other objects, such as certificates, so this survey has only keys.`];
+  const hidden = objects.filter(({ kind }) => kind === 'hidden').map((object) => object.name);
+  const seen = objects.filter(({ kind }) => kind !== 'hidden').map((object) => object.name);
+  const total = hidden.length > 0 ? '' : ` With the keys, these are ${quantity(keys + seen.length, 'object')}.`;
+  return [
+    ...(seen.length === 0
+      ? []
+      : [
+          `${name} also has ${quantity(seen.length, 'object')} that no key takes along: ${namesAndMore(seen.sort(), NAMED)}.${total}`,
+        ]),
+    ...(hidden.length === 0 ? [] : [`The survey could not look at ${namesAndMore(hidden, NAMED)}.`]),
+  ];
+}

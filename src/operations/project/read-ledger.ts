@@ -1,0 +1,108 @@
+/** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
+
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { firstReadings } from '../../records/ledger/first-reading.ts';
+import { Ledger } from '../../records/ledger/ledger.ts';
+import { addRecord } from '../../records/ledger/record-facts.ts';
+import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../records/ledger/records.ts';
+import { readRenames } from '../../records/ledger/rename-records.ts';
+import { addRun } from '../../records/ledger/run-facts.ts';
+import { sharedFolder } from '../../records/ledger/shared-folder.ts';
+import type { KnownRuns } from '../status/known-runs.ts';
+import type { RunRecord } from '../status/run-record.ts';
+import { loadFileJob } from './file-job.ts';
+import { runsIn } from './find-run.ts';
+import { openProject } from './open-project.ts';
+import type { GivenMigration } from './read-migration.ts';
+import { withRecord } from './read-run.ts';
+import { otherComputersOf } from './shared-database.ts';
+
+/** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
+export async function forEachRun(
+  home: string,
+  use: (record: RunRecord) => Promise<void>,
+): Promise<ReadonlyMap<string, KeyferryError>> {
+  const errors = new Map<string, KeyferryError>();
+  for (const run of (await runsIn(home)).toReversed()) {
+    await withRecord(home, run, use).catch((error: unknown) => errors.set(run, operatorError(error)));
+  }
+  return errors;
+}
+
+export const unreadableRuns = (errors: ReadonlyMap<string, KeyferryError>): string[] =>
+  [...errors].map(([run, { message }]) => `Run ${run} cannot be read, and its keys are missing here: ${message}`);
+
+/** `use` gets each run while its journal is open. */
+export async function knownRuns(
+  home: string,
+  use?: (record: RunRecord) => Promise<void>,
+  given: GivenMigration = {},
+): Promise<KnownRuns> {
+  given.history?.release();
+  const ledger = new Ledger(await openProject(home, given));
+  ledger.others = await otherComputersOf(home);
+  ledger.firstReadings = await firstReadings(home);
+  const damage: KeyferryError[] = [];
+  for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error))))
+    ledger.renames.add(rename);
+  const records: RunRecord[] = [];
+  const wavesOfRuns = new Map<string, string>();
+  const errors = await forEachRun(home, async (record) => {
+    records.push(record);
+    const wave = record.isOver || record.plan.migration === undefined ? undefined : await onlyWaveOf(record);
+    if (wave !== undefined) wavesOfRuns.set(record.run, wave);
+    const job = typeof record.plan.inputs.manifest === 'string' ? await loadFileJob() : null;
+    await addRun(ledger, record, job?.movedManifest(record.plan, job.projectOf(home, ledger.migrations, job.files)));
+    await use?.(record);
+  });
+  ledger.unreadable.push(...errors.keys());
+  const unreadable = unreadableRuns(errors);
+  const noteUnreadable = (error: unknown): undefined => {
+    if (!(error instanceof KeyferryError)) throw error;
+    unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
+    if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
+  };
+  // `unknownFiles` reports a newer record. Without its renames, a key would lose its files.
+  for (const error of damage.filter(({ code }) => code !== 'journal-newer')) {
+    noteUnreadable(error);
+    ledger.unknownRecords.push(error.message);
+  }
+  ledger.followRenames();
+  for (const folder of [home, sharedFolder(home)])
+    for (const error of await unknownFiles(folder)) noteUnreadable(error);
+  for (const record of await storedRecords(home, ledger, noteUnreadable))
+    await addRecord(ledger, record).catch(noteUnreadable);
+  ledger.finishRenames();
+  if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
+  return { ledger, records, unreadable, wavesOfRuns };
+}
+
+/** Returns the records in the order in which they count. `onError` gets the error of each one that cannot be read. */
+export async function storedRecords(
+  home: string,
+  { others }: Ledger,
+  onError: (error: unknown) => undefined,
+): Promise<readonly StoredRecord[]> {
+  if (others !== undefined) return await others.records(onError);
+  const stored: StoredRecord[] = [];
+  for (const path of await recordPaths(home)) stored.push(...[(await readRecord(path).catch(onError)) ?? []].flat());
+  return stored.sort((a, b) => a.head.at - b.head.at);
+}
+
+async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
+  let only: string | undefined;
+  for await (const { item } of record.items()) {
+    const { source } = item;
+    // A public key has no row of its own.
+    if (source.kind !== 'key' || source.record.class === 'public') continue;
+    only ??= source.wave;
+    if (source.wave === undefined || source.wave.toLowerCase() !== only?.toLowerCase()) return undefined;
+  }
+  return only;
+}
+
+export function ledgerIn(home: string, given: GivenMigration = {}): Promise<Ledger> {
+  const read = async (): Promise<Ledger> => (await knownRuns(home, undefined, given)).ledger;
+  return given.history?.ledgerIn(home, read) ?? read();
+}

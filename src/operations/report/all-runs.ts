@@ -1,0 +1,118 @@
+/**
+ * Shows the latest state of each key after several runs, for `report --all`. A key that one run could not move may have
+ * arrived with a later run.
+ */
+
+import { targetKeyOf } from '../../records/journal/journal.ts';
+import { isEscrow } from '../../records/plans/model.ts';
+import { Exposures } from '../status/exposures.ts';
+import { isOtherSuccessor } from '../status/key-arrival.ts';
+import { outcomeOf, type RunRecord } from '../status/run-record.ts';
+import { SuccessorFiles } from '../status/successor-files.ts';
+import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
+import { itemJson, jsonListLines, summaryJson } from './json.ts';
+import { type LatestItem, LatestItems } from './latest-items.ts';
+import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
+import { copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
+
+/** Collects runs, which must be added from the oldest to the newest. */
+export class AllRuns {
+  readonly latest = new LatestItems();
+  readonly exposures = new Exposures();
+  readonly successorFiles = new SuccessorFiles();
+  readonly records: RunRecord[] = [];
+  /** Messages about runs whose journals cannot be read. */
+  readonly unreadable: string[] = [];
+  readonly #mapped = new Map<string, MappedKey>();
+  readonly #isMapping: boolean;
+  #rolledBackAt = 0;
+
+  /**
+   * `isMapping`: collects only the old and new place of each key, and no states. With 100,000 keys, the states would
+   * need most of the memory.
+   */
+  constructor(isMapping = false) {
+    this.#isMapping = isMapping;
+  }
+
+  get mappings(): Mappings {
+    return { runs: this.records.map(({ run }) => run), keys: this.#mappingRows() };
+  }
+
+  /** Reads all keys of the record, so its journal must be open. */
+  async add(record: RunRecord): Promise<void> {
+    this.records.push(record);
+    await this.successorFiles.add(record);
+    if (this.#isMapping) return await this.#addMapped(record);
+    await this.latest.add(record);
+    await this.exposures.add(record);
+  }
+
+  /** Call this after all runs are added. */
+  async addPresentNames(home: string): Promise<void> {
+    const renames = await renamesIn(home);
+    if (renames.all.length > 0)
+      for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
+
+    const devices = this.records.flatMap(({ plan }) => plan.devices);
+    for await (const key of copiesUnderOtherLabels(home, devices, { since: this.#rolledBackAt, renames })) {
+      const hasRow = [key, ...underFormerNames(key, renames)].some((each) => this.#mapped.has(identityOf(each)));
+      if (!hasRow) this.#mapped.set(identityOf(key), key);
+    }
+  }
+
+  async #addMapped(record: RunRecord): Promise<void> {
+    if (record.isRollback)
+      for await (const { at } of record.items(['rolled-back']))
+        this.#rolledBackAt = Math.max(this.#rolledBackAt, at ?? 0);
+    // Applications must not be pointed to the escrow device.
+    if (isEscrow(record.plan)) return;
+    for await (const key of mappedKeysOf(record)) {
+      const identity = identityOf(key);
+      const earlier = this.#mapped.get(identity);
+      // The run that brought the key there knows its alias and its CSR. A later run that only found it does not.
+      if (earlier === undefined || !key.isFound || isOtherSuccessor(key.arrival, earlier.arrival))
+        this.#mapped.set(identity, key);
+    }
+  }
+
+  *#mappingRows(): Iterable<Mapping> {
+    for (const key of this.#mapped.values()) yield mappingOf(key, this.successorFiles);
+  }
+}
+
+const identityOf = ({ names }: MappedKey): string =>
+  JSON.stringify([names.old_device, names.old_id, names.label, names.class, names.type, names.new_device]);
+
+/** The state `migrated` means only that a run has done its work on an item. This says what that work was. */
+export const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);
+
+export function targetDeviceOf({ stored, plan }: LatestItem): string | null {
+  const serial = targetKeyOf(stored)?.locator.serial;
+  return plan.devices.find((device) => device.serial === serial)?.name ?? null;
+}
+
+/** These columns follow those of a single run. They tell the rows of one key apart. */
+export const ALL_RUNS_COLUMNS: CsvColumns<LatestItem> = { result: resultOf, target_device: targetDeviceOf };
+
+const COLUMNS: CsvColumns<ReportRow & LatestItem> = { ...REPORT_COLUMNS, ...ALL_RUNS_COLUMNS };
+
+export async function* allRunsCsv(all: AllRuns): AsyncIterable<string> {
+  yield csvHeading(COLUMNS);
+  for (const item of all.latest.all)
+    yield csvLine(COLUMNS, { ...reportRow(item.run, item.stored, item.plan), ...item });
+}
+
+export async function* allRunsJson({ records, unreadable, latest }: AllRuns): AsyncIterable<string> {
+  const listed = records.map((record) => ({
+    ...summaryJson(record),
+    startedAt: new Date(record.startedAt).toISOString(),
+  }));
+  yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
+  yield* jsonListLines(latest.all, (item) => ({
+    run: item.run,
+    ...itemJson(item.stored, item.plan),
+    result: resultOf(item),
+  }));
+  yield ']}';
+}

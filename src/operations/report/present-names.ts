@@ -1,0 +1,73 @@
+/**
+ * Brings the mapping up to date with what checks have seen since the runs. People rename copies, and other tools make
+ * copies under names of their own. An application needs the name of today.
+ */
+import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
+import { Renames } from '../../primitives/keys/renames.ts';
+import { isCleared } from '../../records/ledger/findings.ts';
+import { readRecord, recordPaths } from '../../records/ledger/records.ts';
+import { readRenames } from '../../records/ledger/rename-records.ts';
+import type { PlanDevice } from '../../records/plans/model.ts';
+import { MAPPING_COLUMNS, type MappedKey } from './mapping.ts';
+
+export async function renamesIn(home: string): Promise<Renames> {
+  const renames = new Renames();
+  const rethrow = (error: unknown): never => {
+    throw error;
+  };
+  for (const rename of await readRenames(home, rethrow)) renames.add(rename);
+  return renames;
+}
+
+const textOf = (label: string): string => labelText(label) ?? label;
+
+export function withPresentName(key: MappedKey, renames: Renames): MappedKey {
+  const { device, locator } = key.arrival;
+  const present = renames.presentName(locator, key.at);
+  if (locatorName(present) === locatorName(locator)) return key;
+  return {
+    ...key,
+    names: { ...key.names, new_id: present.id, new_label: textOf(present.label) },
+    arrival: { ...key.arrival, device: device && { ...device, serial: present.serial }, locator: present },
+  };
+}
+
+const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) as MappedKey['names'];
+
+/**
+ * Yields the copies that checks have found, if they have another label than their old keys. `devices` are those of the
+ * runs, because only a plan knows enough about a device for a URI. A rollback after `since` may have deleted such a
+ * copy, unless its old key is destroyed.
+ */
+export async function* copiesUnderOtherLabels(
+  home: string,
+  devices: readonly PlanDevice[],
+  { since, renames }: { readonly since: number; readonly renames: Renames },
+): AsyncIterable<MappedKey> {
+  const deviceOf = ({ serial }: Locator): PlanDevice | undefined => devices.find((each) => each.serial === serial);
+  // See ledger/found-copies.ts for the copies in refusals.
+  for (const path of await recordPaths(home, ['check', 'refusal'])) {
+    const { head, lines } = await readRecord(path);
+    if (head.kind === 'check' && head.at < since) continue;
+    for await (const line of lines()) {
+      if (!('key' in line) || line.result?.copy === undefined || !isCleared(line.result)) continue;
+      const [{ locator }, copy] = [line.key, renames.presentName(line.result.copy, head.at)];
+      if (copy.label === locator.label) continue;
+      const names = {
+        ...EMPTY_ROW,
+        ...{ label: textOf(locator.label), class: locator.class, type: locator.type },
+        ...{ old_device: head.device.name, old_id: locator.id, outcome: 'already there' },
+        new_device: [...head.others, ...devices].find(({ serial }) => serial === copy.serial)?.name ?? '',
+        ...{ new_id: copy.id, new_label: textOf(copy.label), new_type: copy.type },
+      };
+      const arrival = { device: deviceOf(copy), locator: copy, sameKey: 'yes' } as const;
+      yield { names, old: { device: deviceOf(locator), locator }, arrival, isFound: true, at: head.at };
+    }
+  }
+}
+
+/** Returns the row under each former name of its old key. A run has the row under the name that the key had then. */
+export const underFormerNames = (key: MappedKey, renames: Renames): readonly MappedKey[] =>
+  renames
+    .formerNames(key.old.locator)
+    .map(({ id, label }) => ({ ...key, names: { ...key.names, old_id: id, label: textOf(label) } }));

@@ -1,0 +1,55 @@
+/** Records all objects of the source device when a run starts, so that the ledger knows those that no run selects. */
+
+import { type BoundDevice, isWholeList, type OtherObject } from '../../device/adapter.ts';
+import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { viewOf } from '../../records/ledger/entry.ts';
+import { recordFirstReading } from '../../records/ledger/first-reading.ts';
+import { type RecordLine, writeRecord } from '../../records/ledger/records.ts';
+import { statementIn } from '../../records/ledger/run-facts.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+import { withRetry } from '../../workflows/calls/retry.ts';
+import { systemClock } from '../../workflows/clock.ts';
+import type { BoundPlaybook } from './bound-playbook.ts';
+
+/** Does nothing for a plan that has read no device. */
+export async function takeInventory(
+  home: string,
+  { inventory, devices, ledger }: BoundPlaybook,
+  plan: PlanHead,
+): Promise<void> {
+  const source = [...devices.values()].find(({ description }) => description.serial === plan.inventory?.serial);
+  const keys = inventory.keys?.filter((key) => key.class !== 'public');
+  inventory.keys = null;
+  if (source === undefined || keys === undefined) return;
+  const objects = await otherObjectsOf(source);
+  const certificates = new ObjectsOfKeys(objects ?? []);
+  const lone = (objects ?? []).filter(({ owners }) => owners.length === 0);
+  function* lines(): Iterable<RecordLine> {
+    for (const record of keys ?? []) {
+      const key = { ...viewOf(record), locator: { ...record.locator, fingerprint: null } };
+      yield {
+        key,
+        isCertified: certificates.chainsOf(record.locator).length > 0,
+        workedAt: ledger.find(record)?.workedAt,
+      };
+    }
+    for (const { owners: _owners, ...other } of lone) yield { other };
+  }
+  const { serial, adapter } = source.description;
+  const statement = statementIn(plan.inputs);
+  if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
+  const device = { name: source.settings.name, adapter, serial };
+  const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
+  await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());
+}
+
+/** Returns null if the device does not list them, or fails. The overview says so, and the run need not fail for it. */
+export async function otherObjectsOf({ device }: BoundDevice): Promise<readonly OtherObject[] | null> {
+  try {
+    return await withRetry(systemClock(), async () => (await device.otherObjects?.(null)) ?? null);
+  } catch (error) {
+    if (error instanceof KeyferryError) return null;
+    throw error;
+  }
+}

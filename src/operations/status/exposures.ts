@@ -1,0 +1,103 @@
+/** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
+
+import { OWN_FORMAT } from '../../primitives/keys/differences.ts';
+import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
+import { isEscrow, itemName, type PlanDevice, type PlanHead } from '../../records/plans/model.ts';
+import { isForPeople, type Work, workOf } from '../../records/plans/work.ts';
+import type { RunRecord } from './run-record.ts';
+
+/** A run whose plan has a step that exposes keys or data. */
+export interface PlaintextRun {
+  readonly run: string;
+  readonly noun: Work['noun'];
+  /** True if people who have a private key can read the keys. Otherwise the operator's computer has seen them. */
+  readonly isForPeople: boolean;
+  /** False if the run has finished no item, so that it may never have reached that step. */
+  readonly isCertain: boolean;
+  /** The items that the run was to process. */
+  readonly labels: readonly string[];
+}
+
+/** The exportable keys that runs have created on one device, and that no rollback has deleted. */
+export interface ExportableKeys {
+  readonly device: Pick<PlanDevice, 'name' | 'serial'>;
+  readonly kind: 'escrow' | 'copy' | 'successor';
+  /** The labels of the old keys. */
+  readonly labels: string[];
+}
+
+/** These inputs of the shipped playbooks decide whether new keys are exportable. */
+const EXPORT_INPUTS = ['extractable', 'exportable'];
+
+const hasResult = ({ state }: StoredItem): boolean => state === 'migrated' || state === 'replaced';
+
+export class Exposures {
+  readonly plaintext: PlaintextRun[] = [];
+  readonly exportable: ExportableKeys[] = [];
+  /** The runs that have written wrapped keys into files. */
+  readonly packingRuns: string[] = [];
+  /** The runs that have created keys, and whose inputs do not say whether these are exportable. */
+  readonly unclearRuns: string[] = [];
+  /** Sentences about new keys that have another format of ciphertext than their old keys. */
+  readonly otherFormats = new Set<string>();
+
+  /** May read the items of the record, so its journal must be open. */
+  async add(record: RunRecord): Promise<void> {
+    const { run, plan, counts } = record;
+    if (plan.exposesPlaintext) this.plaintext.push(await plaintextRunOf(record));
+    const { kind, noun } = workOf(plan);
+    if (noun !== 'key' || counts.migrated + (counts.replaced ?? 0) + counts.needsAttention === 0) return;
+    for (const { attribute, reason } of plan.differences ?? [])
+      if (attribute === OWN_FORMAT)
+        this.otherFormats.add(`Some new keys have another format of ciphertext than their old keys. ${reason}.`);
+    if (kind === 'pack' || kind === 'package') this.packingRuns.push(run);
+    if (kind !== 'move' && kind !== 'replace' && kind !== 'other') return;
+    const isExportable = makesExportableKeys(plan);
+    if (isExportable === undefined) this.unclearRuns.push(run);
+    else if (isExportable) await this.#addExportable(record);
+  }
+
+  async #addExportable({ run, plan, items }: RunRecord): Promise<void> {
+    const kind = kindOfNewKeys(plan);
+    for await (const stored of items(['migrated', 'replaced', 'needs-attention'])) {
+      const serial = targetKeyOf(stored)?.locator.serial;
+      const device = plan.devices.find((each) => each.serial === serial);
+      if (device !== undefined) this.#groupOf(device, kind).labels.push(itemName(stored.item));
+      else if (!this.unclearRuns.includes(run)) this.unclearRuns.push(run);
+    }
+  }
+
+  #groupOf(device: PlanDevice, kind: ExportableKeys['kind']): ExportableKeys {
+    const known = this.exportable.find((group) => group.device.serial === device.serial && group.kind === kind);
+    if (known !== undefined) return known;
+    const group: ExportableKeys = { device, kind, labels: [] };
+    this.exportable.push(group);
+    return group;
+  }
+}
+
+async function plaintextRunOf({ run, plan, items }: RunRecord): Promise<PlaintextRun> {
+  const labels: string[] = [];
+  let isCertain = false;
+  for await (const stored of items()) {
+    if (stored.item.action !== 'move') continue;
+    labels.push(itemName(stored.item));
+    isCertain ||= hasResult(stored) || stored.state === 'rolled-back';
+  }
+  return { run, noun: workOf(plan).noun, isForPeople: isForPeople(plan), isCertain, labels };
+}
+
+function kindOfNewKeys(plan: PlanHead): ExportableKeys['kind'] {
+  if (isEscrow(plan)) return 'escrow';
+  return workOf(plan).kind === 'replace' ? 'successor' : 'copy';
+}
+
+/** Returns undefined if the plan does not say. */
+function makesExportableKeys(plan: PlanHead): boolean | undefined {
+  if (isEscrow(plan)) return true;
+  const choices = EXPORT_INPUTS.map((name) => plan.inputs[name]).filter((value) => typeof value === 'boolean');
+  if (choices.length > 0) return choices.includes(true);
+  // AWS KMS never exports key material.
+  const isForKms = plan.each.some(({ establishes }) => establishes === 'service-copy');
+  return isForKms && plan.devices.some(({ adapter }) => adapter === 'kms') ? false : undefined;
+}

@@ -1,0 +1,313 @@
+/**
+ * Decides which command comes next. For a migration, that is `migrate`, `retire` or `evidence`, with the wave and the
+ * consent that are due. Without a migration, it is a single playbook. Old keys are retired only after their copies were
+ * compared.
+ */
+
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { isRetiring, STAGES } from '../../playbook/stages.ts';
+import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
+import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
+import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
+import { migrationOf, stageOf } from '../../records/plans/model.ts';
+import type { Concern, Turn } from './concern.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { taskAfterPlaybooks } from './open-objects.ts';
+import type { OpenWork } from './open-work.ts';
+import type { Place, PlacedKey, Places } from './places.ts';
+import { type Invocation, migrateCommand, withWave } from './remedies.ts';
+import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } from './retirement.ts';
+import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
+import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
+import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
+import { isEditedSince } from './verdicts.ts';
+import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
+
+export const USUAL_KEY = 'operator.pem';
+export const USUAL_EVIDENCE = 'evidence';
+export const NEW_KEY = 'openssl ecparam -name prime256v1 -genkey -noout -out';
+
+const NAMED_WAVES = 12;
+
+export interface NextCommand {
+  /** The arguments of `keyferry`. Null if the evidence is signed, and nothing is left. */
+  readonly command: string | null;
+  /** Sentences that say when the command is due, or what it needs. */
+  readonly before: readonly string[];
+  /** Says what the command does, if its name does not. */
+  readonly purpose?: string;
+  /** The wave of `migrate`. */
+  readonly wave?: string | undefined;
+  /** Set if the command is a step of the retirement. */
+  readonly step?: RetirementStep;
+}
+
+/** The things that the command itself has done or seen, and that no ledger has. */
+export interface Progress {
+  /** Set if `migrate` has not finished the wave that the operator has chosen. Without `wave`: the whole list. */
+  readonly unfinished?: Unfinished | undefined;
+  /** The plan file that the command has run. `isOpen`: it still has work. */
+  readonly plan?: { readonly path: string; readonly isOpen: boolean } | undefined;
+  /** The plan file that the command has written. */
+  readonly writtenPlan?: { readonly path: string; readonly head: MigrationPlanHead } | undefined;
+  /** True if a plan has found work for `migrate`. */
+  readonly hasWork?: boolean;
+  /** The step that the operator has chosen, and whose plan `retire` has only shown. */
+  readonly shownStep?:
+    | { readonly step: RetirementStep; readonly wave: string | undefined; readonly skipWait: boolean }
+    | undefined;
+}
+
+interface Unfinished {
+  readonly wave: string | undefined;
+  /** The kinds of the tasks that are due. Default: those that the ledger knows for the wave. */
+  readonly due?: readonly TaskKind[] | undefined;
+  /** A run that has stopped goes on with the options that it has had. */
+  readonly options?: readonly ConsentOption[];
+}
+
+interface Situation {
+  readonly known: KnownRuns;
+  readonly migration: FollowedMigration;
+  readonly waves: OpenWork['waves'];
+  /** The keys that have a copy or a finished successor, and still exist. */
+  readonly settled: readonly KeyEntry[];
+  /** The keys that are still to be retired, but that the last check has not seen. */
+  readonly unseen: readonly KeyEntry[];
+}
+
+export function nextOfMigration(situation: Situation, progress: Progress): NextCommand {
+  return (
+    writtenPlan(progress) ??
+    wayBack(situation) ??
+    chosenStep(progress) ??
+    unfinishedStep(situation, progress) ??
+    migration(situation, progress) ??
+    withUnseenKeys(retirement(situation) ?? lastCheck(situation) ?? evidence(situation), situation)
+  );
+}
+
+function withUnseenKeys(next: NextCommand, { unseen, migration: { from } }: Situation): NextCommand {
+  if (unseen.length === 0 || !canRetireKeys(from)) return next;
+  const keys = `${quantity(unseen.length, 'old key')} (${firstNames(unseen.map(shownName), 3)})`;
+  const warning = `The last check has not seen ${keys} that keyferry has not destroyed. If such a key belongs to another login, run keyferry check with that login, and retire the key from there.`;
+  return { ...next, before: [warning, ...next.before] };
+}
+
+function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {
+  if (plan === undefined) return undefined;
+  if (plan.head.quorum === 0) return { command: runOfPlan(plan.path, plan.head), before: [] };
+  return { command: `approval-request ${quotedPath(plan.path)}`, before: [], purpose: 'ask for the signatures' };
+}
+
+function wayBack({ migration: { rollbacks, to } }: Situation): NextCommand | undefined {
+  if (rollbacks.length === 0) return undefined;
+  const why = `The keys on ${to.name} are retired. To use them again, roll back ${rollbacks.join(' and then ')}. If they were deleted since, migrate them back instead.`;
+  return { command: `rollback ${rollbacks[0]}`, before: [why] };
+}
+
+function chosenStep({ shownStep }: Progress): NextCommand | undefined {
+  if (shownStep === undefined) return undefined;
+  const { step, wave, skipWait } = shownStep;
+  return { command: `${withWave(`retire --step ${step}`, wave)}${skipWait ? ' --skip-wait' : ''}`, before: [] };
+}
+
+function unfinishedRun({
+  known,
+  migration,
+}: Situation): { record: RunRecord; stage: string; wave: string | undefined } | undefined {
+  const record = known.records.find(({ isOver, plan }) => !isOver && migrationOf(plan) === migration.name);
+  return record && { record, stage: stageOf(record.plan), wave: known.wavesOfRuns?.get(record.run) };
+}
+
+function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCommand | undefined {
+  const run = unfinishedRun(situation);
+  if (run === undefined || !isRetiring(run.stage) || unfinished !== undefined) return undefined;
+  const command = withWave(`retire --step ${run.stage.at(-1)}`, run.wave);
+  if (!run.record.approvals.records.some(({ state }) => state === 'waiting')) return { command, before: [] };
+  return {
+    command: `approval-request ${run.record.run}`,
+    before: [`When the approvers have signed, go on with: keyferry ${command}${fileOption(situation.migration.file)}`],
+  };
+}
+
+const fileOption = (file: string): string =>
+  resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`;
+
+function migration(situation: Situation, { unfinished, hasWork, plan }: Progress): NextCommand | undefined {
+  const run = unfinishedRun(situation);
+  const choices = run?.wave === undefined ? nextWaves(situation) : [run.wave];
+  const [dueWave] = choices;
+  if (unfinished === undefined && dueWave === undefined && run === undefined && !hasWork) return undefined;
+  const wave = unfinished === undefined ? dueWave : unfinished.wave;
+  const due = unfinished?.due ?? dueIn(situation, wave);
+  if (plan?.isOpen === false) return afterPlan({ wave, planFile: plan.path }, hasWork ? [] : due);
+  const given = unfinished?.options ?? [];
+  const options = [...due.flatMap((kind) => TASK_KINDS[kind].option ?? []), ...given];
+  // Files are re-encrypted before they are put in place, and people decide about each of the two.
+  const option = options.includes('allow-plaintext') ? 'allow-plaintext' : options[0];
+  const flags = [...new Set([option ?? [], given].flat())].map((each) => `--${each}`);
+  const command = migrateCommand({ wave, planFile: plan?.path });
+  const named = unfinished === undefined ? choices.filter((each) => each !== '') : [];
+  const isUnordered = named.length > 1 && !areNumbered(named);
+  const before = isUnordered
+    ? [`Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`]
+    : [];
+  return { command: [command, ...flags].join(' '), before, wave };
+}
+
+/** A wave that has begun is finished first. Objects without a wave come last, and have the empty name. */
+function nextWaves({ known, migration: { choices, old }, waves }: Situation): readonly string[] {
+  const open = [...choices.waves, ''].filter((wave) => old === undefined || waves.has(wave.toLowerCase()));
+  if (open.length <= 1) return open;
+  const begun = new Set<string | undefined>();
+  for (const entry of known.ledger.keys()) {
+    const isOwn = entry.locator.serial === old?.device.serial && entry.destroyed === undefined;
+    const hasBegun = isOwn && entry.decision === undefined && entry.arrivals.length + entry.outcomes.length > 0;
+    if (hasBegun) begun.add(choices.waveOf(namedKey(entry))?.toLowerCase());
+  }
+  const unfinished = open.find((wave) => begun.has(wave.toLowerCase()));
+  return unfinished === undefined ? open : [unfinished];
+}
+
+const dueIn = ({ waves }: Situation, wave: string | undefined): readonly TaskKind[] =>
+  [...waves].flatMap(([name, kinds]) => (!wave || name === wave.toLowerCase() ? [...kinds] : []));
+
+/** Statements need no run, so they need no new plan either. */
+function afterPlan({ wave, planFile = '' }: Invocation, due: readonly TaskKind[]): NextCommand {
+  if (due.length > 0 && due.every((kind) => TASK_KINDS[kind].isStatement))
+    return { command: 'check', before: [], wave };
+  const file = unusedName(join(dirname(planFile), wave?.replaceAll(/[^\w-]+/g, '-') || 'next'), '.plan');
+  const before = [`${planFile} has no more work, so the rest needs a new plan.`];
+  return { command: `${withWave('migrate', wave)} --out ${quotedPath(file)}`, before, wave };
+}
+
+function unusedName(stem: string, ending = ''): string {
+  let number = 1;
+  const name = (): string => `${stem}${number === 1 ? '' : `-${number}`}${ending}`;
+  while (existsSync(name())) number += 1;
+  return name();
+}
+
+function retirement({ known: { ledger }, migration, settled }: Situation): NextCommand | undefined {
+  const { from, to, old, choices } = migration;
+  const keys = settled.filter((key) => !isLeftAlone(key, migration));
+  if (!(choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from)) || keys.length === 0)
+    return undefined;
+  const isWorking = (key: KeyEntry): boolean => isRetiredByStatement(key, migration);
+  const stepOf = (key: KeyEntry): RetirementStep => (isWorking(key) ? nextStepOfWorking(key) : nextStepOf(key));
+  const isNeeded = (step: RetirementStep): boolean => keys.some((key) => stepOf(key) === step);
+  if (isNeeded(1)) {
+    const when = `When the applications use ${to.name}, stop the old keys from encrypting and signing.`;
+    return { command: 'retire --step 1', before: [when], step: 1 };
+  }
+  if (isNeeded(2)) {
+    const when = keys.some((key) => stepOf(key) === 2 && isWorking(key))
+      ? 'When no application uses the old keys any more, take step 2, which starts the waiting time.'
+      : 'When nothing needs the old keys any more, switch them off.';
+    return { command: 'retire --step 2', before: [when], step: 2 };
+  }
+  const before = ['Step 3 destroys the old keys for ever. It needs two approvers in the devices file.'];
+  const end = endOfWaitingTime(keys, choices.daysOfStep3);
+  if (end === undefined || end <= Date.now()) return { command: 'retire --step 3', before, step: 3 };
+  const canSkip = ledger.checks.get(old?.device.serial ?? '')?.simulated.includes(from.name) === true;
+  before.push(
+    `The waiting time ends on ${dayOf(end)}.${canSkip ? ` ${from.name} is simulated, so you can skip it.` : ''}`,
+  );
+  return { command: `retire --step 3${canSkip ? ' --skip-wait' : ''}`, before, step: 3 };
+}
+
+function lastCheck({ known: { ledger, records }, migration: { old }, settled }: Situation): NextCommand | undefined {
+  const check = old && ledger.checks.get(old.device.serial);
+  if (check === undefined || isEditedSince(check, ledger) || records.some((record) => lastWorkOf(record) > check.at))
+    return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
+  if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
+    return { command: 'migrate', before: [] };
+  const hasExpired = settled.some(({ expiresAt }) => expiresAt !== undefined && expiresAt <= Date.now());
+  return hasExpired ? { command: 'check', before: ['Copies have expired since the last check.'] } : undefined;
+}
+
+function evidence({ known, migration: { file, from, choices }, settled }: Situation): NextCommand {
+  const inFolder = (name: string): string => relative('.', resolve(dirname(file), name));
+  const [key, usual] = [inFolder(USUAL_KEY), inFolder(USUAL_EVIDENCE)];
+  const lastWork = known.records.reduce((last, record) => Math.max(last, lastWorkOf(record)), 0);
+  const signedAt = statSync(join(usual, 'SHA256SUMS.sig'), { throwIfNoEntry: false })?.mtimeMs ?? -1;
+  if (signedAt > lastWork && existsSync(join(usual, 'overview.json'))) return { command: null, before: [] };
+  const before: string[] = [];
+  const isRetired = canRetireKeys(from) && choices.isWithoutSwitchOff;
+  // If keys were replaced, the check itself has this warning.
+  if (!canSwitchOffKeys(from) && !isRetired && settled.every(({ arrival }) => arrival?.kind !== 'successor'))
+    before.push(
+      `keyferry switches off no keys on ${from.name}, so they still work. Repeat keyferry check just before anything is deleted there.`,
+    );
+  if (canRetireKeys(from) && !isRetired && settled.length > 0)
+    before.push(
+      `The old keys are not retired. To let keyferry destroy them first, add this line to ${file}:`,
+      `${WITHOUT_SWITCH_OFF}: true`,
+      `Then go on with: keyferry retire --step 2${fileOption(file)}`,
+      `Without that line, they stay on ${from.name}, and only the evidence is left.`,
+    );
+  if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);
+  return { command: `evidence --all --key ${quotedPath(key)} --out ${quotedPath(unusedName(usual))}`, before };
+}
+
+/** For a state directory without a migration. Returns the arguments of `keyferry`, or null if nothing is left. */
+export function nextOfPlaybooks(known: KnownRuns, places: Places, concerns: readonly Concern[]): string | null {
+  const commandAt = (turn: Turn): string | undefined =>
+    concerns.find((concern) => concern.turn === turn && concern.command !== null)?.command ?? undefined;
+  return (
+    commandAt('now') ??
+    verification(known, places) ??
+    commandAt('compared') ??
+    commandAt('last') ??
+    retiringPlaybook(known, places)
+  );
+}
+
+/** Returns the command for copies that nobody has compared since their run, with `verify` or `check`. */
+function verification({ records, ledger }: KnownRuns, { keys }: Places): string | undefined {
+  const compared = new Set(records.filter((record) => verificationsOf(record).length > 0).map(({ run }) => run));
+  const runs = new Set<string>();
+  for (const { place, entry } of keys) {
+    const arrival = place === 'moved' ? entry.arrival : undefined;
+    const isChecked = (ledger.checks.get(entry.locator.serial)?.at ?? 0) >= (arrival?.at ?? 0);
+    if (arrival?.by.run && !isChecked && !compared.has(arrival.by.run)) runs.add(arrival.by.run);
+  }
+  const [run, ...others] = runs;
+  return run === undefined ? undefined : `verify ${others.length === 0 ? run : '--all'}`;
+}
+
+const NEVER_RETIRED: readonly Place[] = ['destroyed', 'leftBehind', 'needsAttention'];
+
+function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null {
+  // Each task that a playbook can settle has had its turn, and the retirement takes the statements as inputs.
+  const old = places.keys.filter(({ place, arrival }) => arrival !== null && !NEVER_RETIRED.includes(place));
+  const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
+  for (const step of [1, 2] as const) {
+    const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
+    if (group !== undefined)
+      return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, trustInput(group.keys, ledger))}`;
+  }
+  const [unused] = groups;
+  if (unused === undefined) return null;
+  const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
+  const elsewhere = statement ? inputOf('elsewhere', statement) : NOTHING_ELSE;
+  // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
+  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys, ledger)}`;
+}
+
+/** The input speaks for all keys of the command, so an earlier statement is repeated only if they all share it. */
+function trustInput(keys: readonly PlacedKey[], ledger: Ledger): string {
+  const [statement, ...others] = new Set(keys.flatMap(({ entry }) => entry.trust?.statement ?? []));
+  const isOpen = others.length > 0 || keys.some((key) => taskAfterPlaybooks(key, ledger) === 'trust');
+  return inputOf('trust', isOpen ? 'nobody needs their signatures, says NAME' : statement);
+}

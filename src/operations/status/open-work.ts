@@ -1,0 +1,162 @@
+/** Collects the needs of all open objects into the tasks of a migration. */
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
+import { type Context, type Need, needsOf } from './object-needs.ts';
+import type { OpenKey, OpenObject } from './open-objects.ts';
+import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
+
+export interface OpenWork {
+  /** They have no edits and no commands yet; see remedies.ts. */
+  readonly tasks: readonly Task[];
+  /**
+   * The kinds of tasks that are due in each wave with open objects, by the name of the wave in lower case. Objects
+   * without a wave have the empty name.
+   */
+  readonly waves: ReadonlyMap<string, ReadonlySet<TaskKind>>;
+}
+
+/** A screen names three objects of a task, and the block for `trust` has a line for each of this many keys. */
+export const NAMED_OBJECTS = 20;
+
+/** Each task keeps the first `limit` of its objects, sorted by label. */
+export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limit = NAMED_OBJECTS): OpenWork {
+  const { choices, rollbacks } = context.migration;
+  const tallies = new Map<TaskKind, Tally>();
+  const waves = new Map<string, Set<TaskKind>>();
+  const count = (object: OpenObject, need: Need): void => {
+    const tally = tallies.get(need.kind) ?? new Tally(limit);
+    tallies.set(need.kind, tally);
+    tally.add(object, need);
+  };
+  for (const object of objects) {
+    if (object.isSettled) {
+      count(object, { ...DECISION, isDue: false });
+      continue;
+    }
+    // The caller of an attempt has chosen the objects, with the list that its stages have used.
+    const wave = context.attempt === undefined ? choices.waveOf(object.name)?.toLowerCase() : '';
+    if (wave === undefined) {
+      count(object, { kind: choices.whyLeft(object.name) === null ? 'unlisted' : 'decision', isDue: true });
+      continue;
+    }
+    const due = waves.get(wave) ?? new Set<TaskKind>();
+    waves.set(wave, due);
+    // No other task can help a key that has no route.
+    const isBlocked = object.objection?.blocked !== undefined && !object.hasArrived && !isConsent(object.obstacle);
+    for (const need of isBlocked ? [DECISION] : needsOf(object, context)) {
+      count(object, need);
+      if (need.isDue) due.add(need.kind);
+    }
+  }
+  const tasks = [...tallies].map(([kind, tally]) => tally.taskOf(kind));
+  if (rollbacks.length === 0 || !tallies.has('uses')) return { tasks: mergeTasks([], tasks), waves };
+  // On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss.
+  const others = tasks.filter(({ kind }) => kind !== 'uses');
+  return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
+}
+
+/** Returns no task if there are no objects. */
+export function tasksFor(kind: TaskKind, all: readonly TaskObject[], fields: Partial<Task> = {}): readonly Task[] {
+  const objects = all.slice(0, NAMED_OBJECTS).map(({ name, label, hasArrived }) => ({ name, label, hasArrived }));
+  return all.length === 0 ? [] : [newTask(kind, { count: all.length, objects, ...fields })];
+}
+
+/** A check, a survey and the ledger have different orders, and all screens should name the same objects. */
+export const byLabel = (one: TaskObject, other: TaskObject): number =>
+  Number(one.label > other.label) - Number(one.label < other.label);
+
+const DECISION: Need = { kind: 'decision', isDue: true };
+
+const isConsent = (kind: TaskKind | undefined): boolean => kind === 'lost-certificates' || kind === 'lost-restrictions';
+
+const onlyComputesMacs = ({ view: { locator, kind, uses } }: OpenKey): boolean =>
+  isHmacKey({ type: locator.type, algorithm: kind }) && !uses.includes('derive');
+
+const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
+
+/** A successor in AWS KMS has only the one usage that its run has chosen. */
+function signsRequest({ view, entry }: OpenKey): boolean {
+  if (entry?.hasRequest) return true;
+  const usage = entry?.successor?.by.inputs?.usage;
+  return (entry?.everUses ?? view.uses).includes('sign') && usage !== 'ENCRYPT_DECRYPT' && usage !== 'KEY_AGREEMENT';
+}
+
+class Tally {
+  readonly #limit: number;
+  readonly #objects: TaskObject[] = [];
+  readonly #amounts: Record<string, number> = {};
+  /** Several keys can have one file: the versions of a key, or the keys that have had the name in its row. */
+  readonly #paths = new Set<string>();
+  readonly #lost = new Set<string>();
+  /** Maps each combination of differences to the first key whose new certificate has it. */
+  readonly #changed = new Map<string, { readonly label: string; readonly reason: string }>();
+  /** The labels of the keys whose successors cannot sign a CSR. */
+  readonly #withoutRequest: string[] = [];
+  #count = 0;
+  #isDue = false;
+  #hasTrustAnchor = false;
+  #isAboutMacs = true;
+  #example = { label: '', reason: '' };
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  add({ name, label, hasArrived, objection, key }: OpenObject, { kind, isDue, files }: Need): void {
+    const isTelling = objection !== null && (objection.finding !== 'only-here' || objection.blocked !== undefined);
+    if (isTelling && this.#example.reason === '')
+      this.#example = { label, reason: objection.blocked ?? objection.reason };
+    if (kind === 'certificates' && key !== undefined && !signsRequest(key)) this.#withoutRequest.push(label);
+    this.#count += 1;
+    this.#isDue ||= isDue;
+    this.#isAboutMacs &&= key !== undefined && onlyComputesMacs(key);
+    this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
+    this.#objects.push({ name, label, hasArrived });
+    if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
+    for (const { path } of files ?? []) this.#paths.add(path);
+    const noun = key === undefined ? 'object' : 'key';
+    if (files === undefined) this.#amounts[noun] = (this.#amounts[noun] ?? 0) + 1;
+    else this.#amounts.file = this.#paths.size;
+    for (const use of objection?.lost ?? []) this.#lost.add(use);
+    if (objection?.changed === undefined) return;
+    const names = objection.changed.join(',');
+    const first = this.#changed.get(names);
+    if (first === undefined || label < first.label) this.#changed.set(names, { label, reason: objection.reason });
+  }
+
+  #changes(): Pick<Task, 'values' | 'remarks'> {
+    return {
+      values: [...this.#changed.keys()].flatMap((names) => names.split(',')),
+      remarks: [...this.#changed.values()].map(({ label, reason }) => `For ${label}, ${reason}.`).sort(),
+    };
+  }
+
+  #keepFirst(): void {
+    this.#objects.sort(byLabel).splice(this.#limit);
+  }
+
+  taskOf(kind: TaskKind): Task {
+    this.#keepFirst();
+    const hasReason =
+      ['decision', 'rollover', 'other-hash', 'other-usage', 'not-prepared-key'].includes(kind) &&
+      this.#example.reason !== '';
+    const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
+    const remarks = hasReason ? [remark] : [];
+    if (kind === 'certificates' && this.#hasTrustAnchor) remarks.push(SELF_SIGNED);
+    if (this.#withoutRequest.length > 0)
+      remarks.push(
+        `A key that cannot sign has no CSR, so for ${firstNames(this.#withoutRequest.sort(), 3)}, give your CA the file that ends in .pub.pem, and ask for the names and uses of the old certificate.`,
+      );
+    return newTask(kind, {
+      ...(this.#withoutRequest.length === this.#count && { hasNoRequests: true }),
+      ...(this.#isAboutMacs && { isAboutMacs: true }),
+      isDue: this.#isDue,
+      count: this.#count,
+      objects: this.#objects,
+      amounts: this.#amounts,
+      values: kind === 'uses' ? [...this.#lost] : [],
+      remarks,
+      ...(kind === 'changed-certificates' && this.#changes()),
+    });
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * Shows the ledger as the state of a whole migration: how many objects are where, what needs attention, and which
+ * command comes next. All screens and pages take these facts from here, so that they agree.
+ */
+
+import { WAITING_DAYS } from '../../gate/waiting-time.ts';
+import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { Concern } from './concern.ts';
+import { concernsOf } from './concerns.ts';
+import { findMigration } from './followed-migration.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
+import { nextOfPlaybooks } from './next-command.ts';
+import { isChosen } from './open-objects.ts';
+import { PLACES, type Place, type PlacedKey, type Places, placesIn } from './places.ts';
+import { endOfWaitingTime, stepsInForce } from './retirement.ts';
+import type { RunRecord } from './run-record.ts';
+import { type Standing, standingOf } from './standing.ts';
+import { checkOf } from './suggested-commands.ts';
+import { editedSentence, foundSentence, isEditedSince } from './verdicts.ts';
+
+/** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
+export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
+
+export function placeWords({ place, entry }: PlacedKey): string {
+  if (place !== 'retired') return PLACES[place].name;
+  const [stopped, switchedOff, stated] = RETIRED_WORDS;
+  if (entry.isStatedUnused) return stated;
+  return stepsInForce(entry) === 2 ? switchedOff : stopped;
+}
+
+export interface Overview {
+  /** The number of objects on the old devices, with those that runs have destroyed. */
+  readonly total: number;
+  readonly counts: Readonly<Record<Place, number>>;
+  readonly milestones: Milestones;
+  readonly assurances: Assurances;
+  readonly sentence: string;
+  /** Says how old the facts are, and what the last check has found. No overview clears a device. */
+  readonly knowledge: readonly string[];
+  readonly concerns: readonly Concern[];
+  /** The arguments of `keyferry` for the next step, or null if nothing is left that keyferry can do now. */
+  readonly next: string | null;
+  /** Undefined if the state directory has no migration, so that `next` is a single playbook. */
+  readonly standing: Standing | undefined;
+  /** When the last key that has passed step 2 may be destroyed, in milliseconds since the epoch. */
+  readonly waitingTimeEnds: number | undefined;
+  readonly places: Places;
+  /** The number of runs that this overview knows. */
+  readonly runs: number;
+  readonly newestRun: string | undefined;
+  /** The names of the simulated devices that runs or checks have used. */
+  readonly simulated: readonly string[];
+}
+
+export function overviewOf(runs: KnownRuns): Overview {
+  const places = placesIn(runs.ledger);
+  const migration = findMigration(runs.ledger, {});
+  const standing = migration && standingOf(runs, migration, { places, namesAll: true });
+  const counts = Object.fromEntries(Object.keys(PLACES).map((name) => [name, 0])) as Record<Place, number>;
+  for (const placed of [places.keys, places.objects]) for (const { place } of placed) counts[place] += 1;
+  for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
+  const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
+  const concerns = concernsOf(runs, places, standing);
+  const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
+  const isKept = ({ entry }: PlacedKey): boolean =>
+    entry.locator.serial === migration?.old?.device.serial &&
+    (!isChosen(entry, migration) || (entry.isStatedUnused && !migration.choices.isWithoutSwitchOff));
+  const waitingTimeEnds = endOfWaitingTime(
+    places.keys.flatMap((key) => (key.place === 'needsAttention' || isKept(key) ? [] : key.entry)),
+    days,
+  );
+  // A later run may have finished such keys.
+  const onTheirWay = Math.min(
+    counts.toDo,
+    runs.records.reduce((sum, record) => sum + (record.onTheirWay ?? 0), 0),
+  );
+  const simulated = [
+    ...runs.records.flatMap(({ devices }) =>
+      devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
+    ),
+    ...[...runs.ledger.checks.values()].flatMap((check) => check.simulated),
+  ];
+  return {
+    total,
+    counts,
+    milestones: milestonesOf(places, runs.ledger),
+    assurances: assurancesOf(places, runs.ledger),
+    sentence:
+      [
+        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
+        ...fileSentences(runs.ledger),
+      ].join(' ') || 'No run has moved a key yet.',
+    knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
+    concerns,
+    next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,
+    standing,
+    waitingTimeEnds,
+    places,
+    runs: runs.records.length,
+    newestRun: runs.records.at(-1)?.run,
+    simulated: [...new Set(simulated)],
+  };
+}
+
+function keySentences(
+  facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
+  days: number | undefined,
+  onTheirWay: number,
+): readonly string[] {
+  const { places, total, counts, waitingTimeEnds, standing } = facts;
+  if (total === 0) return [];
+  const good = places.keys.filter(({ place }) => place !== 'needsAttention');
+  const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
+  const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
+  const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
+  const halfRetired = existing.filter((entry) => stepsInForce(entry) === 1 && !entry.isStatedUnused).length;
+  const stated = existing.filter(({ isStatedUnused }) => isStatedUnused).length;
+  const unused = existing.filter((entry) => stepsInForce(entry) === 2);
+  // A key has only one place, but it can wait for its certificate and for its verifiers.
+  const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
+  const waiting = (whose: string): string =>
+    waitingTimeEnds === undefined ? '' : `, and ${whose} ${days} days of waiting end on ${dayOf(waitingTimeEnds)}`;
+  const sentence = (many: number, one: string, several: string): readonly string[] =>
+    many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
+  return [
+    `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`,
+    ...sentence(onTheirWay, '# more was on its way, and may be there.', '# more were on their way, and may be there.'),
+    ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
+    ...sentence(
+      counts.openData + counts.otherFormat,
+      'Data may still need # old key.',
+      'Data may still need # old keys.',
+    ),
+    ...sentence(
+      Math.max(counts.openTrust, trusted?.length ?? 0),
+      'Verifiers may still need # old key.',
+      'Verifiers may still need # old keys.',
+    ),
+    ...sentence(counts.backedUp, '# is in a backup.', '# are in a backup.'),
+    ...sentence(
+      halfRetired,
+      '# old key no longer encrypts (step 1 of 3).',
+      '# old keys no longer encrypt (step 1 of 3).',
+    ),
+    ...sentence(
+      unused.length,
+      `# old key is unused (step 2 of 3)${waiting('its')}.`,
+      `# old keys are unused (step 2 of 3)${waiting('their')}.`,
+    ),
+    ...sentence(
+      stated,
+      `# old key still works, but is stated to be unused (step 2 of 3)${waiting('its')}.`,
+      `# old keys still work, but are stated to be unused (step 2 of 3)${waiting('their')}.`,
+    ),
+    ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
+  ];
+}
+
+function fileSentences({ files }: Ledger): readonly string[] {
+  const all = [...files.states];
+  const [data, others] = [all.filter(({ place }) => place !== null), all.filter(({ place }) => place === null)];
+  const inPlace = data.filter(({ place, state }) => place === 'in-place' && state !== 'failed').length;
+  const done = others.filter(({ state }) => state === 'done').length;
+  const sentence = (many: number, of: number, what: string): readonly string[] =>
+    of === 0 ? [] : [`${count(many)} of ${keys(of, 'file')} ${many === 1 ? 'is' : 'are'} ${what}.`];
+  return [...sentence(inPlace, data.length, 're-encrypted and in place'), ...sentence(done, others.length, 'done')];
+}
+
+/** Another login may still see the key, so people must know what the end of its concern rests on. */
+function absenceIn({ run, plan: { inventory, inputs, devices } }: RunRecord): readonly string[] {
+  const device = devices.find(({ serial }) => serial === inventory?.serial)?.name;
+  return inventory?.lacksNamedKey ? [`The login of run ${run} has seen no key ${inputs.label} on ${device}.`] : [];
+}
+
+function knowledgeOf(ledger: Ledger): readonly string[] {
+  const checks = ledger.oldDevices
+    .filter(({ isLeaving }) => isLeaving)
+    .flatMap(({ device, by }) => {
+      const check = ledger.checks.get(device.serial);
+      const command = checkOf(device, (check?.by ?? by).devices);
+      const only = `Only a check says whether ${device.name} can go${command === null ? '.' : `: keyferry ${command}`}`;
+      if (check === undefined) return [only];
+      const edited = isEditedSince(check, ledger) ? [editedSentence(device.name)] : [];
+      return [foundSentence(check, device.name), ...edited, ...check.notes, only];
+    });
+  return ledger.knownAt === 0
+    ? checks
+    : [`These facts come from keyferry's records, which end at ${time(ledger.knownAt)}.`, ...checks];
+}

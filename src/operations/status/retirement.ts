@@ -1,0 +1,66 @@
+/** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
+
+import { DAY_MS } from '../../gate/waiting-time.ts';
+import { DECRYPTING, ENCRYPTING, type Usage } from '../../primitives/keys/key-record.ts';
+import { isOff, type KeyEntry, type KeyView } from '../../records/ledger/entry.ts';
+import type { SwitchOff } from '../../records/ledger/facts.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
+
+export type RetirementStep = 1 | 2 | 3;
+
+/** Goes by the ledger alone. */
+export function nextStepOf(entry: KeyEntry): RetirementStep {
+  const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
+  return isUnseen ? 1 : nextStepOfSeen({ locator: entry.locator, uses: usesNow(entry) }, entry);
+}
+
+/** For a key that cannot be switched off. Step 1 has nothing to do for it. */
+export const nextStepOfWorking = (entry: KeyEntry | undefined): RetirementStep => (entry?.isStatedUnused ? 3 : 2);
+
+/** For a key whose uses are known. `entry` has the facts about it, if there are any. */
+export function nextStepOfSeen(
+  { locator, uses }: Pick<KeyView, 'locator' | 'uses'>,
+  entry: KeyEntry | undefined,
+): RetirementStep {
+  // A private key that decrypts has a public key that encrypts, and only step 1 looks at that key.
+  const hasEncryptingHalf = locator.class === 'private' && (uses.includes('decrypt') || uses.includes('unwrap'));
+  if (encrypts(uses) || (hasEncryptingHalf && entry?.isSwitchedOff !== true)) return 1;
+  return uses.length > 0 || entry === undefined || outOfService(entry) === undefined ? 2 : 3;
+}
+
+/**
+ * Returns the number of steps whose switch-off still holds. A key can get its uses back without a rollback, for example
+ * when its device is restored from a backup.
+ */
+export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
+  if (!entry.isSwitchedOff) return 0;
+  const uses = usesNow(entry);
+  if (encrypts(uses)) return 0;
+  return uses.length === 0 && outOfService(entry) !== undefined ? 2 : 1;
+}
+
+export const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
+
+/** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
+function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {
+  const among = (group: readonly Usage[], step: SwitchOff | undefined): readonly Usage[] => {
+    const isNewer = step !== undefined && step.at >= seenAt;
+    if (isNewer && isOff(step)) return [];
+    return (isNewer ? uses : lastUses).filter((use) => group.includes(use));
+  };
+  return [...among(ENCRYPTING, encryption), ...among(DECRYPTING, decryption)];
+}
+
+/**
+ * Returns when the last of these keys may be destroyed, in milliseconds since the epoch. Returns undefined if none has
+ * passed step 2, or if the number of days is unknown. The playbook of step 3 checks each key itself.
+ */
+export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefined): number | undefined {
+  let since: number | undefined;
+  for (const key of keys) {
+    const isWaiting = key.destroyed === undefined && (key.isStatedUnused || stepsInForce(key) === 2);
+    const at = isWaiting ? outOfService(key)?.at : undefined;
+    if (at !== undefined) since = Math.max(since ?? at, at);
+  }
+  return since === undefined || days === undefined ? undefined : since + days * DAY_MS;
+}

@@ -1,0 +1,76 @@
+/**
+ * Says where a migration stands: which tasks are open, and which command comes next. It goes by the ledger and the
+ * files of the migration, and reads no device, so all commands and pages agree.
+ */
+
+import { resolve } from 'node:path';
+import { canRetireKeys } from '../../device/migration-abilities.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import type { Versioned } from '../../primitives/keys/key-name.ts';
+import type { Locator } from '../../primitives/keys/key-record.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
+import { isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
+import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
+import { type Places, placesIn } from './places.ts';
+import { withRemedies } from './remedies.ts';
+import { mergeTasks, TASK_KINDS, type Task } from './tasks.ts';
+import { isLeftAlone, taskAbout, workingKeyTasks } from './working-keys.ts';
+
+export interface Standing {
+  readonly migration: FollowedMigration;
+  readonly tasks: readonly Task[];
+  readonly next: NextCommand;
+}
+
+export interface StandingOptions extends Progress {
+  /** The keys that the old device has now, if the command has read them. */
+  readonly keys?: readonly (Locator & Versioned)[];
+  readonly places?: Places;
+  /** If true, each task has all its objects. */
+  readonly namesAll?: boolean;
+}
+
+export function standingOf(known: KnownRuns, migration: FollowedMigration, options: StandingOptions = {}): Standing {
+  const { ledger } = known;
+  const { places = placesIn(ledger), keys, namesAll } = options;
+  const limit = namesAll ? Number.POSITIVE_INFINITY : NAMED_OBJECTS;
+  const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), { ledger, migration }, limit);
+  const toRetire = settledKeys(ledger, places, migration);
+  const settled = toRetire.filter((key) => !isUnseen(key, ledger));
+  // The check has reported a key that may only have another name.
+  const { doubted } = ledger.renames;
+  const unseen = toRetire.filter((key) => isUnseen(key, ledger) && !doubted.has(locatorName(key.locator)));
+  const next = nextOfMigration({ known, migration, waves, settled, unseen }, options);
+  const { choices } = migration;
+  const lacksStatement = (key: KeyEntry): boolean =>
+    (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
+  // Step 3 asks for the statement about other data, even if every key has a copy.
+  const unstated = next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isLeftAlone(key, migration)) : [];
+  const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
+  const all = mergeTasks(tasks, [...working, ...taskAbout('last-statement', unstated)]);
+  return {
+    migration,
+    tasks: withRemedies(all, migration, { wave: next.wave }),
+    next: withCutOver(next, all, migration),
+  };
+}
+
+/** The cut-over is a statement of people, so no command has its option before that task is due. */
+function withCutOver(next: NextCommand, tasks: readonly Task[], { to }: FollowedMigration): NextCommand {
+  const due = tasks.filter(({ isDue }) => isDue);
+  const onlyStatementsAreDue = due.length > 0 && due.every(({ kind }) => TASK_KINDS[kind].isStatement);
+  if (!onlyStatementsAreDue || !tasks.some(({ kind }) => kind === 'cut-over')) return next;
+  return { ...next, before: [...next.before, `When the applications use ${to.name}, give migrate --cut-over too.`] };
+}
+
+/** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */
+export function nextArguments({ migration: { file }, next: { command } }: Standing, folder = '.'): string | null {
+  const isFound = resolve(file) === resolve(folder, 'migration.yaml');
+  const takesFile = /^(migrate|retire|check)\b/.test(command ?? '');
+  return takesFile && !isFound ? `${command} -m ${quotedPath(file)}` : command;
+}

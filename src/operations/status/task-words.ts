@@ -1,0 +1,243 @@
+/**
+ * Puts a task into words. All screens, pages and documents use these sentences. The name of a device or a folder
+ * stands in quotation marks. So does the name of an input, field or column that is an ordinary word.
+ */
+
+import { relative } from 'node:path';
+import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { usersIn } from '../../primitives/keys/allowed-losses.ts';
+import { HASH_SETTINGS } from '../../primitives/keys/hmac-hash.ts';
+import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import { returnAdvice } from '../../records/ledger/way-back.ts';
+import type { FollowedMigration } from './followed-migration.ts';
+import { NAMED_OBJECTS } from './open-work.ts';
+import type { Task, TaskKind } from './tasks.ts';
+
+const EXAMPLES = 3;
+
+export const here = (path: string): string => relative('.', path) || '.';
+
+/** Returns for example `4 keys (a, b, c, …)`. */
+function which({ count, objects }: Task, noun: string): string {
+  const labels = objects.slice(0, EXAMPLES).map(({ label }) => label);
+  if (labels.length === 0) return quantity(count, noun);
+  return `${quantity(count, noun)} (${labels.join(', ')}${count > labels.length ? ', …' : ''})`;
+}
+
+const oldKeys = (task: Task): string =>
+  which(task, task.objects.every(({ hasArrived }) => hasArrived) ? 'replaced key' : 'old key');
+
+const amountOf = ({ amounts }: Task): string =>
+  Object.entries(amounts)
+    .filter(([, many]) => many > 0)
+    .map(([noun, many]) => quantity(many, noun))
+    .join(' and ');
+
+const them = ({ count }: Task): string => (count === 1 ? 'it' : 'them');
+
+/** Says what a task is about. The way on follows, which differs between a migration and single playbooks. */
+export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { readonly name: string }>): string {
+  switch (task.kind) {
+    case 'certificates':
+      if (task.isDue) return `No certificate yet for ${oldKeys(task)}.`;
+      return `The successors of ${which(task, 'key pair')} will need certificates, which keyferry compares with the requests.`;
+    case 'data':
+      return `Data may still need ${oldKeys(task)}.`;
+    case 'format':
+      return `Data may still need ${which(task, task.isDue ? 'moved key' : 'key')}, because "${to.name}" cannot decrypt all that "${from.name}" can.`;
+    case 'trust':
+      return `Verifiers may still need signatures of ${oldKeys(task)}.`;
+    default:
+      return `"${from.name}" is still needed for ${which(task, task.kind === 'decision' ? 'object' : 'key')}.`;
+  }
+}
+
+type Words = (task: Task, migration: FollowedMigration) => string;
+
+const WORDS: Readonly<Record<TaskKind, Words>> = {
+  'way-back': ({ values }) => returnAdvice(values),
+  'escrow-device': escrowDevice,
+  subject: (task) =>
+    `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
+  usage: (task) =>
+    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. The column kms-usage of a list of keys chooses it for each key. You must then accept the loss of the other uses with allow_lost.`,
+  hash: (task) =>
+    `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
+  'lost-certificates': (task, migration) =>
+    `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
+  'lost-restrictions': (task, migration) =>
+    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
+  'other-hash': (task, { to }) =>
+    `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
+  'not-prepared-key': (task, { to }) =>
+    `On "${to.name}", the KMS key of ${which(task, 'key')} is not the one under kms-key.`,
+  'other-usage': (task, { to }) =>
+    `On "${to.name}", the usage of ${which(task, 'key')} is not the one under kms-usage.`,
+  'guessed-hash': (task, { to }) =>
+    `The hash of ${which(task, 'HMAC key')} on "${to.name}" is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
+  uses: lostUses,
+  signatures: () => '',
+  rollover: (task, { to, choices }) =>
+    `The column adopt-successor of ${here(choices.keys ?? '')} names new keys for ${which(task, 'key')}. When the applications have generated them on "${to.name}", migrate adopts them.`,
+  move: (task, { to }) => `migrate must still bring ${which(task, 'object')} to "${to.name}".`,
+  plaintext: (task) =>
+    `Give --allow-plaintext, because ${amountOf(task)} must pass through this computer in plaintext.`,
+  escrow: (task, { choices }) =>
+    `"${choices.escrow}" has no exportable copy of ${which(task, 'key')}. migrate makes such copies.`,
+  'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
+  'unlisted-versions': (task, { from }) =>
+    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under "leave".`,
+  simulated: (task, { from, to }) =>
+    `"${from.name}" is still needed for ${which(task, 'object')}, because "${to.name}" is simulated. Only a real device can take the place of "${from.name}".`,
+  decision: needInWords,
+  certificates,
+  'changed-certificates': (task) =>
+    `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
+  'file-cut-over': (task, { to }) =>
+    `When the applications change to "${to.name}", put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
+  data: oldData,
+  format: otherFormat,
+  trust,
+  'cut-over': (task, { from, to }) =>
+    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
+  compare: (task) => `No check has seen ${which(task, 'object')} since the last run or edit. migrate ends with one.`,
+  unlisted,
+  'not-retired': (task, { from }) =>
+    `"${from.name}" is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
+  'working-keys': workingKeys,
+  'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on "${from.name}".`,
+  unused: (task, migration) =>
+    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input "unused", which step 2 records.${refusedStatement(migration, 'unused')}`,
+  unidentified: (task, migration) =>
+    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
+  'too-early': () => '',
+  'last-statement': (task, migration) =>
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input "elsewhere".${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
+  destruction: () =>
+    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect.',
+};
+
+/** The first plan names each later task in a few words. They follow "the migration will ask for". */
+export const BRIEF: Readonly<Partial<Record<string, string>>> = {
+  'escrow-device': 'a second HSM for spare copies under "escrow"',
+  'guessed-hash': 'the hash of HMAC keys',
+  uses: 'consent to lost uses',
+  signatures: 'the signatures of approvers',
+  plaintext: '--allow-plaintext',
+  certificates: 'new certificates',
+  'file-cut-over': 'the --cut-over of the files',
+  data: 'a list of the data under replaced keys',
+  format: 'a statement about data that the copies cannot read',
+  trust: 'statements that verifiers trust the new keys',
+  'cut-over': 'the --cut-over of the applications',
+  'working-keys': 'consent to destroy keys that cannot be switched off',
+  destruction: 'two approvers and a statement before the destruction',
+} satisfies Partial<Record<TaskKind, string>>;
+
+export function wordsOf(task: Task, migration: FollowedMigration): string {
+  return [WORDS[task.kind](task, migration), ...task.remarks, closingOf(task, migration)].filter(Boolean).join(' ');
+}
+
+function closingOf({ kind }: Task, migration: FollowedMigration): string {
+  if (kind === 'changed-certificates')
+    return `Put better ones into "${here(migration.choices.certificates)}", or accept the differences with allow_changed.`;
+  return kind === 'decision' ? waysForDecision(migration) : '';
+}
+
+const versions = (task: Task, device: string): string =>
+  which(task, 'version').replace(' (', ` that only "${device}" has (`);
+
+function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
+  const backup = canSwitchOffKeys(from) ? ' A backup that another HSM has tried is enough too (hsm-backup).' : '';
+  return `Name a second HSM under "escrow". Such an escrow device keeps spare, exportable copies of ${which(task, 'key')}, because "${to.name}" may need their material again.${backup}`;
+}
+
+function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
+  const way = choices.isWithoutSwitchOff
+    ? `Before retire destroys ${them(task)}, a person must say in the input "unused" that no application uses ${them(task)}.`
+    : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}.`;
+  return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
+}
+
+function lostUses(task: Task): string {
+  const sharing =
+    usersIn(task.values).length === 0
+      ? ''
+      : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
+  const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${task.values.join(', ')}.`;
+  return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow_lost.`;
+}
+
+function certificates(task: Task, migration: FollowedMigration): string {
+  const { choices } = migration;
+  const folder = here(choices.requests);
+  const order = task.hasNoRequests
+    ? `Have the public keys in "${folder}" certified`
+    : `Have the CSRs in "${folder}" signed`;
+  return `${needInWords(task, migration)} ${order}, and put the certificates into "${here(choices.certificates)}", in PEM or DER.`;
+}
+
+function oldData(task: Task, migration: FollowedMigration): string {
+  if (task.isAboutMacs) {
+    const way =
+      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input "elsewhere".';
+    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
+  }
+  const isUnlisted = !task.isDue && migration.manifests.length === 0;
+  const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
+  return `${needInWords(task, migration)} ${waysForData(migration)}${options}`;
+}
+
+function otherFormat(task: Task, migration: FollowedMigration): string {
+  const ways = task.isDue
+    ? waysForData(migration)
+    : 'A spare copy on a second HSM (an escrow device) can. Without one, say in the input "elsewhere" that no such data exists.';
+  return `${needInWords(task, migration)} ${ways}`;
+}
+
+function waysForData(migration: FollowedMigration): string {
+  const { from, to, manifests } = migration;
+  const column = `${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
+  if (manifests.length > 0) {
+    const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
+    return `If ${lists} all of it, say so in the input "elsewhere".${column}`;
+  }
+  const listing = canReencryptFiles(from, to)
+    ? 'that data in a manifest (the field "data")'
+    : 'its data keys (DEKs) in a manifest (the field "deks")';
+  return `List ${listing}. Then say in the input "elsewhere" that there is no other data.${column}`;
+}
+
+function refusedStatement({ choices: { inputs } }: FollowedMigration, input = 'elsewhere'): string {
+  const text = inputs[input];
+  const why = text ? whyNoStatement(text, input) : null;
+  return why === null ? '' : ` The present text under "${input}" does not count, because ${why}.`;
+}
+
+const columnFor = (column: string, { choices }: FollowedMigration): string =>
+  choices.keys === undefined ? '' : ` For single keys, use the column "${column}" of ${here(choices.keys)}.`;
+
+function trust(task: Task, migration: FollowedMigration): string {
+  const isNamed = task.objects.some(({ name }) => migration.choices.trustIn(name).length > 0);
+  const stale = isNamed
+    ? ' A statement does not count if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.'
+    : '';
+  const limit =
+    task.count > NAMED_OBJECTS && task.edit.length > 0
+      ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
+      : '';
+  return `${needInWords(task, migration)} When nobody needs them any more, say so for each key under "trust".${columnFor('trust-statement', migration)}${stale}${limit}`;
+}
+
+const leaveList = ({ choices, file }: FollowedMigration): string =>
+  choices.leave === undefined ? `a list under "leave" in ${file}` : here(choices.leave);
+
+const waysForDecision = (migration: FollowedMigration): string =>
+  `To leave an object behind, give it a row in ${leaveList(migration)}. keyferry check has the reasons.`;
+
+function unlisted(task: Task, migration: FollowedMigration): string {
+  const { from, choices } = migration;
+  return `"${from.name}" is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it a row in ${leaveList(migration)}.`;
+}

@@ -1,0 +1,71 @@
+/** Says for each old device what its last recorded check has found, and whether that result still counts. */
+
+import { count, quantity, time } from '../../primitives/encoding/quantities.ts';
+import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
+import type { KnownRuns } from './known-runs.ts';
+import { lastWorkOf, type RunRecord } from './run-record.ts';
+
+export interface DeviceVerdict {
+  /** The name of the old device. */
+  readonly device: string;
+  /**
+   * The first of these that applies. `uncertain`: some records cannot be read, so nobody knows whether the check is
+   * outdated. `rehearsed`: the device can go, but the check has read simulated devices.
+   */
+  readonly state: 'unchecked' | 'outdated' | 'needed' | 'uncertain' | 'rehearsed' | 'can-go';
+  readonly check: CheckSummary | null;
+  /** The runs that have worked since the check. */
+  readonly laterRuns: readonly string[];
+  /** True if the migration or one of its lists has changed since the check. */
+  readonly isEdited?: boolean;
+  /** No check sees a destroyed key, so these sentences have the grounds of the runs that have destroyed keys. */
+  readonly destructions?: readonly string[];
+}
+
+export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
+  edition !== undefined && edition !== ledger.editionOf(device.serial);
+
+export function foundSentence({ at, open, total }: CheckSummary, device: string): string {
+  const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
+  return `The check of ${time(at)} found ${found} for which ${device} was needed.`;
+}
+
+export const editedSentence = (device: string): string =>
+  `The check of ${device} is outdated, because the migration or one of its lists has changed since.`;
+
+/** Returns a sentence if another computer may have a newer check. */
+export const doubtsAboutOthers = ({ others }: Ledger): readonly string[] =>
+  others?.problem === undefined ? [] : [`${others.problem.message} ${others.problem.hint}`];
+
+export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
+
+export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): readonly DeviceVerdict[] {
+  const verdicts: DeviceVerdict[] = [];
+  const doubts = [...unreadable, ...doubtsAboutOthers(ledger)];
+  for (const { device, isLeaving } of ledger.oldDevices)
+    if (isLeaving && !ledger.checks.has(device.serial))
+      verdicts.push({ device: device.name, state: 'unchecked', check: null, laterRuns: [] });
+  for (const check of ledger.checks.values()) {
+    const laterRuns = runsAfter(check, records);
+    const isEdited = isEditedSince(check, ledger);
+    const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, doubts);
+    const destructions = destructionsOn(check.device.serial, ledger, records);
+    verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited, destructions });
+  }
+  return verdicts;
+}
+
+function destructionsOn(serial: string, ledger: Ledger, records: readonly RunRecord[]): readonly string[] {
+  const runs = new Set<string | null | undefined>();
+  for (const { locator, destroyed } of ledger.keys()) if (locator.serial === serial) runs.add(destroyed?.by.run);
+  return records.flatMap(({ run, plan: { grounds } }) =>
+    runs.has(run) && grounds !== undefined ? `Run ${run} has destroyed keys. ${grounds.join(' ')}` : [],
+  );
+}
+
+function stateOfCheck(check: CheckSummary, unreadable: readonly string[]): DeviceVerdict['state'] {
+  if (check.open > 0) return 'needed';
+  if (unreadable.length > 0) return 'uncertain';
+  return check.simulated.length > 0 ? 'rehearsed' : 'can-go';
+}

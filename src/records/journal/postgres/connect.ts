@@ -1,0 +1,125 @@
+/**
+ * Connects to a PostgreSQL server like psql. Without `sslmode` in the address, the connection is encrypted if the
+ * server can do that, but nobody checks who the server is (https://www.postgresql.org/docs/current/libpq-ssl.html).
+ */
+import { existsSync } from 'node:fs';
+import type { Client } from 'pg';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { requiresChannelBinding, watchChannelBinding } from './channel-binding.ts';
+import { allowedMethods, watchLoginMethod } from './login-methods.ts';
+import { type DatabaseAccount, passwordFor, takePassword } from './password.ts';
+import { addRevocationLists } from './revocation-lists.ts';
+
+export async function connect(url: URL, answerMs: number): Promise<Client> {
+  takePassword();
+  refuseGssEncryption(url);
+  const isOpen = sslModeOf(url) === undefined;
+  if (!isOpen || isSocket(url)) return await open(url, answerMs);
+  let hasSentPassword = false;
+  try {
+    return await open(url, answerMs, { rejectUnauthorized: false }, () => {
+      hasSentPassword = true;
+    });
+  } catch (error) {
+    // LDAP and PAM refuse a password with 28000 too. A second attempt would count, and would not be encrypted.
+    if (hasSentPassword || !wantsClearText(error)) throw error;
+    return await open(url, answerMs, false);
+  }
+}
+
+/** The client library has no GSSAPI, and would connect without it. */
+function refuseGssEncryption(url: URL): void {
+  if ((url.searchParams.get('gssencmode') ?? process.env.PGGSSENCMODE) !== 'require') return;
+  throw new KeyferryError(
+    'usage',
+    'keyferry cannot encrypt with GSSAPI, which gssencmode=require demands for the journal.',
+    {
+      hint: 'To encrypt with TLS instead, write gssencmode=disable and sslmode=verify-full into the address.',
+    },
+  );
+}
+
+const isSocket = (url: URL): boolean => (url.searchParams.get('host') ?? '').startsWith('/');
+
+/**
+ * The server has no certificate, or does not allow this user to encrypt (28000: pg_hba.conf has no line for the
+ * connection).
+ */
+const wantsClearText = (error: unknown): boolean =>
+  lacksTls(error) || (error instanceof Error && 'code' in error && error.code === '28000');
+
+/** The client gives this error no code. */
+export const lacksTls = (error: unknown): boolean =>
+  error instanceof Error && error.message.includes('does not support SSL');
+
+export const sslModeOf = (url: URL): string | undefined => url.searchParams.get('sslmode') ?? process.env.PGSSLMODE;
+
+/** Adds the files that the environment names for TLS, as libpq does. The address has priority. */
+export function addTlsFiles(url: URL): void {
+  const { searchParams } = url;
+  const { PGSSLROOTCERT, PGSSLCERT, PGSSLKEY } = process.env;
+  const mode = sslModeOf(url) ?? '';
+  if (isSocket(url) || !['prefer', 'require', 'verify-ca', 'verify-full'].includes(mode)) return;
+  // Only the modes that verify the server insist on this file.
+  const hasRoots = PGSSLROOTCERT && (mode.startsWith('verify-') || existsSync(PGSSLROOTCERT));
+  if (hasRoots && !searchParams.has('sslrootcert')) searchParams.set('sslrootcert', PGSSLROOTCERT);
+  // This word stands for the usual authorities, which the client trusts without a file.
+  if (searchParams.get('sslrootcert') === 'system') searchParams.delete('sslrootcert');
+  for (const [name, file] of Object.entries({ sslcert: PGSSLCERT, sslkey: PGSSLKEY }))
+    if (file && existsSync(file) && !searchParams.has(name)) searchParams.set(name, file);
+}
+
+/**
+ * PgBouncer gives all its errors the code 08P01, so only the text tells a refused login from an outage
+ * (https://github.com/pgbouncer/pgbouncer, src/client.c).
+ */
+const REFUSED_BY_POOLER = /auth(entication)? failed|no such user|login rejected|wrong password type/i;
+
+export const isRefusedLogin = (error: unknown): boolean =>
+  error instanceof Error &&
+  'code' in error &&
+  (['28000', '28P01'].includes(String(error.code)) ||
+    (error.code === '08P01' && REFUSED_BY_POOLER.test(error.message)));
+
+async function open(
+  url: URL,
+  answerMs: number,
+  ssl?: false | { readonly rejectUnauthorized: false },
+  onPassword?: () => void,
+): Promise<Client> {
+  const enableChannelBinding = requiresChannelBinding(url, process.env.PGCHANNELBINDING);
+  const methods = allowedMethods(url, process.env.PGREQUIREAUTH);
+  const { default: pg } = await import('pg');
+  const client = new pg.Client({
+    connectionString: url.href,
+    application_name: 'keyferry',
+    keepAlive: true,
+    enableChannelBinding,
+    connectionTimeoutMillis: answerMs,
+    query_timeout: answerMs,
+    ...(ssl === undefined ? {} : { ssl }),
+  });
+  const { PGSSLCRL, PGSSLCRLDIR } = process.env;
+  addRevocationLists(client, url, { PGSSLCRL, PGSSLCRLDIR });
+  const watches = [
+    ...(enableChannelBinding ? [watchChannelBinding(client)] : []),
+    ...(methods === null ? [] : [watchLoginMethod(client, methods)]),
+  ];
+  const password = (account: DatabaseAccount): string => {
+    for (const watch of watches) watch.requireOffered();
+    onPassword?.();
+    return passwordFor(account);
+  };
+  // The client calls this when the server asks for a password. It ignores the option `password` if there is an address.
+  Object.assign(client, { password });
+  // Without a listener, a lost connection would end the process. The next query reports it.
+  client.on('error', () => undefined);
+  try {
+    await client.connect();
+    for (const watch of watches) watch.requireCompleted();
+    return client;
+  } catch (error) {
+    await client.end().catch(() => undefined);
+    throw error;
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * A migration as its file and its lists say it now. Runs only tell what has happened, so the gate learns from here what
+ * people have written down since. session/project/read-migration.ts finds and reads the files.
+ */
+
+import type { ManifestRows } from '../../device/built-in/file-states.ts';
+import type { Locator, NewName } from '../../primitives/keys/key-record.ts';
+import type { NamedObject } from '../plans/key-list.ts';
+
+/** The inputs with which people let keys go. */
+export interface Consent {
+  /** The statement about all data that no list names. */
+  readonly statement?: string | undefined;
+  /** The statement that nobody needs signatures of the keys of this command. A migration names its keys instead. */
+  readonly trust?: string | undefined;
+  /** The names of the uses and restrictions that a copy may lack. */
+  readonly allowedLosses?: readonly string[];
+  /** The hash that applications use with the HMAC keys for which nothing else names one. */
+  readonly hmacHash?: string | undefined;
+}
+
+/** A person says that nobody needs signatures of the key with this name any more. */
+export interface TrustStatement {
+  /** A label or an id, as it is written. */
+  readonly name: string;
+  /** The forms of that name; see keys/key-name.ts. */
+  readonly forms: readonly string[];
+  readonly text: string;
+}
+
+export interface CurrentMigration {
+  /** Null if the file cannot be read, and no record has its name. */
+  readonly name: string | null;
+  /** The path of the file, as messages show it. */
+  readonly file: string;
+  /** The name of the old device in the devices file. Null: it could be any device. */
+  readonly from: string | null;
+  /** True if the running command names this file. */
+  readonly isOfCommand?: boolean;
+  /** True if the file lies in the folder of the command, or beside its devices file. */
+  readonly isOfFolder?: boolean;
+  /** True if the file lies beside another devices file than that of the command. */
+  readonly hasOtherDevices?: boolean;
+  /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
+  readonly problem?: string;
+  /** Returns a digest of the content of the file and its lists. Absent if the file cannot be read. */
+  digest?(): string;
+  readonly manifest?: ManifestRows | undefined;
+  /** The manifest of the data keys (DEKs). */
+  readonly deks?: ManifestRows | undefined;
+  /** Absent if the file cannot be read, or if another file has taken its place. Its manifests still count then. */
+  readonly choices?: Choices | undefined;
+}
+
+/** Everything in a migration that lets keys go. The inputs of the command line are included. */
+export interface Choices extends Omit<Consent, 'trust'> {
+  /** The name of the new device. */
+  readonly to: string;
+  readonly inputs: Readonly<Record<string, string>>;
+  /** The input `after_days`, if the migration has it. */
+  readonly waitingDays: number | undefined;
+  /** True if the migration has that input, even with a value that is no number of days. */
+  readonly hasWaitingTime: boolean;
+  /** The days that a new run of step 3 would wait. Undefined if its playbook does not say that in the usual way. */
+  readonly daysOfStep3: number | undefined;
+  /** True if `retire` may destroy keys that cannot be switched off. */
+  readonly isWithoutSwitchOff: boolean;
+  /** The statement that no application uses those keys any more. */
+  readonly unused: string | undefined;
+  /** The number of signatures that each run needs, or 0. */
+  readonly quorum: number;
+  /** The waves of the list of keys, in the order in which they are due. */
+  readonly waves: readonly string[];
+  /** Returns the empty text for an object without a wave, and undefined if the list of keys does not have it. */
+  waveOf(object: NamedObject): string | undefined;
+  /** The name of the device that must have an exportable copy of each key that moves. */
+  readonly escrow: string | undefined;
+  /** The path of the list of keys. */
+  readonly keys: string | undefined;
+  /** Set if the list of keys cannot be read. It is the end of a sentence about a key, with the way on. */
+  readonly listProblem: string | undefined;
+  /** The path of the folder that gets the CSRs. */
+  readonly requests: string;
+  /** The path of the folder into which people put the certificates of successors. */
+  readonly certificates: string;
+  /** True if a playbook of the operator makes the cut-over. It need not write a new manifest. */
+  readonly hasOwnCutOver: boolean;
+  /** The path of the list of objects that stay behind. */
+  readonly leave: string | undefined;
+  /**
+   * Returns null if the list of keys has this key, or if there is no list. Otherwise returns the end of a sentence
+   * about the key. With `planned`, the key must still be in the wave that it had in a plan.
+   */
+  whyUnlisted(key: NamedObject, planned?: { readonly wave?: string | undefined }): string | null;
+  newNameOf(key: NamedObject): NewName | undefined;
+  /** Returns the label or id in the column `adopt-successor` of the row of this key. */
+  namedSuccessorOf(key: NamedObject): string | undefined;
+  /** Returns the hash in the column `hmac-hash` of the row of this key. */
+  listedHashOf(key: NamedObject): string | undefined;
+  /** Returns the usage in the column `kms-usage` of the row of this key. */
+  listedUsageOf(key: NamedObject): string | undefined;
+  /** Returns the cell in the column `kms-key` of the row of this key. */
+  preparedCellOf(key: NamedObject): string | undefined;
+  /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
+  statementFor(key: Locator): string | undefined;
+  /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */
+  trustIn(key: NamedObject): readonly TrustStatement[];
+  /** Returns null unless the list under `leave` has this key, or cannot be read. */
+  whyLeft(key: NamedObject): string | null;
+}

@@ -1,0 +1,190 @@
+/**
+ * Binds each row of the list `leave` to the objects that the row named at its first check. If such an object changes,
+ * or another object takes its name, the row no longer covers it, and somebody must edit the row. The state directory
+ * remembers every row that has ever named an object of the device. So deleting the row, or using another list, does not
+ * remove the binding. A row that another computer of the same database has bound is not bound again. If two computers
+ * have bound it without knowing of each other, both bindings must fit, so the later one never undoes the earlier one.
+ */
+
+import { createHash } from 'node:crypto';
+import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
+import { type Content, contentsOfObject, type Seal } from './content-seals.ts';
+import type { Decision } from './entry.ts';
+import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
+import { typesOf } from './leave-types.ts';
+import { ledgerPath, valuesIn, writeLines } from './records.ts';
+import { versionsOf } from './shared-folder.ts';
+
+const FORMAT = STATE_RECORDS.decisions.version;
+
+/** A line of the file. `row` and `object` are digests of public names and texts. */
+interface Binding extends Seal {
+  readonly row: string;
+  readonly object: string;
+}
+
+export interface Subject {
+  readonly object: NamedObject;
+  /** The decision that the last check has recorded under the name of the object. */
+  readonly earlier: Decision | undefined;
+  /** True if the record of the last check shows that `earlier` is about other material. */
+  readonly isEarlierAboutOther?: boolean;
+  /** Is called only if a decision names the object. A decision must cover all of the contents. */
+  contents(salt: string): readonly Content[];
+}
+
+const digestOf = (...parts: readonly string[]): string =>
+  createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 16);
+
+const rowName = ({ form, id, by, reason, type }: NamingRow): string =>
+  type === undefined ? digestOf(form, id, by, reason) : digestOf(form, id, by, reason, type);
+
+/**
+ * A keystore is identified by its name and label. Its serial number changes with its content, so the bindings would be
+ * lost exactly when they must detect a change.
+ */
+const subjectOf = ({ settings, description }: BoundDevice): string =>
+  description.adapter === 'keystore' ? `${settings.name}/${description.label}` : description.serial;
+
+/** The bindings of one computer. */
+interface BindingFile {
+  readonly path: string;
+  /** The salt of its seals, in hex. */
+  readonly salt: string;
+  readonly rows: ReadonlySet<string>;
+  /** Maps a row and an object to the bindings. Several objects can have one name. */
+  readonly bindings: ReadonlyMap<string, readonly Binding[]>;
+}
+
+const nameOfObject = ({ kind, id, label }: OtherObject): string => `${kind}/${id}/${label}`;
+
+export class Decisions {
+  readonly #path: string;
+  readonly #leave: LeaveList | null;
+  /** The salt of new seals, in hex. */
+  readonly salt: string;
+  /** The bindings from before this check. Those of this computer come first. */
+  readonly #files: readonly BindingFile[];
+  /** Maps each of `otherSalts` to the objects of the device, by their names. */
+  readonly #objects = new Map<string, ReadonlyMap<string, readonly OtherObject[]>>();
+  readonly #added: Binding[] = [];
+
+  private constructor(path: string, leave: LeaveList | null, salt: string, files: readonly BindingFile[]) {
+    this.#path = path;
+    this.#leave = leave;
+    this.#files = files;
+    this.salt = files[0]?.salt ?? salt;
+  }
+
+  /**
+   * Without a list, the decisions of the last check count. The first seals get `salt`, which is that of the check, so
+   * that no key is used twice. Rejects with `journal-damaged` or `journal-newer`.
+   */
+  static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<Decisions> {
+    const path = ledgerPath(home, 'decisions', subjectOf(old));
+    const files = await Promise.all((await versionsOf(home, path)).map(readBindings));
+    return new Decisions(path, leave, salt, files);
+  }
+
+  /** Computers that have begun alone have different salts. Give `noteObjects` the list of the device for each. */
+  get otherSalts(): ReadonlySet<string> {
+    return new Set(this.#files.map(({ salt }) => salt).filter((salt) => salt !== this.salt));
+  }
+
+  noteObjects(salt: string, objects: readonly OtherObject[]): void {
+    this.#objects.set(salt, groupBy(objects, nameOfObject));
+  }
+
+  /** The digest of a possible secret depends on the salt. `object` was listed with the salt of new seals. */
+  contentsOf(object: OtherObject, salt: string): readonly Content[] {
+    const namesakes = isPublicObject(object) ? undefined : this.#objects.get(salt)?.get(nameOfObject(object));
+    return (namesakes ?? [object]).flatMap((each) => contentsOfObject(each, salt));
+  }
+
+  /**
+   * Returns the decision that covers the object. Returns `changed` if rows name the object but are bound to other
+   * content, and undefined if no row names it.
+   */
+  async about(subject: Subject): Promise<Decision | 'changed' | undefined> {
+    const { object, earlier, isEarlierAboutOther = false } = subject;
+    const rows = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
+    if (rows.length === 0) return undefined;
+    const contents = subject.contents(this.salt);
+    const contentsWith = (salt: string) => (salt === this.salt ? contents : subject.contents(salt));
+    const isBound = (name: string): boolean => this.#files.some((file) => file.rows.has(name));
+    const isBoundElsewhere = this.#leave === null && rows.map(rowName).some(isBound);
+    let decision: Decision | undefined;
+    for (const row of rows) {
+      // A row that gains or loses its type is no new decision. Versions up to 0.5.0 have bound every row without one.
+      const spellings = [row.type, undefined, ...typesOf(object)].map((type) => rowName({ ...row, type }));
+      const isEarlier = row.by === earlier?.by && row.reason === earlier.reason;
+      if (spellings.some(isBound)) {
+        if (!(await this.#covers(spellings, contentsWith))) continue;
+      } else if (isBoundElsewhere) continue;
+      else if (isEarlier && isEarlierAboutOther) {
+        // The row is bound to no content, so that the next check does not bind it to the other material.
+        this.#added.push({ row: rowName(row), object: '', method: '', tag: '' });
+        continue;
+      } else
+        for (const content of contents)
+          this.#added.push({ row: rowName(row), object: digestOf(content.name), ...(await content.seal()) });
+      decision ??= { by: row.by, reason: row.reason };
+    }
+    return decision ?? 'changed';
+  }
+
+  /** Call this before the check is recorded, so that no recorded decision lacks its binding. */
+  async save(): Promise<void> {
+    if (this.#added.length === 0) return;
+    const own = this.#files.find(({ path }) => path === this.#path);
+    const all = [...[...(own?.bindings.values() ?? [])].flat(), ...this.#added];
+    await writeLines(this.#path, 'The decisions', { format: FORMAT, salt: this.salt, total: all.length }, all);
+  }
+
+  async #covers(spellings: readonly string[], contentsWith: Subject['contents']): Promise<boolean> {
+    for (const { salt, rows, bindings } of this.#files) {
+      const row = spellings.find((each) => rows.has(each));
+      for (const content of row === undefined ? [] : contentsWith(salt))
+        if (!(await content.fitsAny(bindings.get(`${row}/${digestOf(content.name)}`) ?? []))) return false;
+    }
+    return true;
+  }
+}
+
+async function readBindings(path: string): Promise<BindingFile> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'Make sure that the objects in the list for leave may still stay behind. Then delete this file, and check again.',
+    });
+  const [rows, bindings] = [new Set<string>(), new Map<string, Binding[]>()];
+  let head: { readonly format?: unknown; readonly salt?: unknown; readonly total?: unknown } | undefined;
+  let count = 0;
+  for await (const value of valuesIn(path, damaged)) {
+    if (head === undefined) {
+      head = value;
+      if (Number(head.format) > FORMAT)
+        throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
+      continue;
+    }
+    const binding = value as Binding;
+    const { row, object, method, tag } = binding;
+    if ([row, object, method, tag].every((field) => typeof field === 'string')) count += 1;
+    rows.add(row);
+    addTo(bindings, `${row}/${object}`, binding);
+  }
+  if (typeof head?.salt !== 'string' || head.total !== count) throw damaged('it is not complete');
+  return { path, salt: head.salt, rows, bindings };
+}
+
+/**
+ * Rebuilds the rows of the list for `leave` from a decision that a check has recorded. The record does not say by which
+ * name the row referred to the object, so the result has one row for each possible name and type.
+ */
+function rowsBehind({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] {
+  const ids = [...new Set(['', object.id])];
+  const names = formsOfObject(object).flatMap((form) => ids.map((id) => ({ form, id })));
+  return [undefined, ...typesOf(object)].flatMap((type) => names.map((name) => ({ by, reason, type, ...name })));
+}

@@ -1,0 +1,194 @@
+/**
+ * Reads the file of `check --leave`: a table of the objects that stay behind, with who has decided that and why. The
+ * file is CSV as people and spreadsheets save it. Rows above the heading and other columns are ignored.
+ */
+
+import { basename } from 'node:path';
+import { hexDigits } from '../../primitives/encoding/hex.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Problems, summarise } from '../../primitives/errors/problems.ts';
+import {
+  formsOfAllVersions,
+  formsOfKey,
+  formsOfName,
+  formsOfOldest,
+  type Versioned,
+} from '../../primitives/keys/key-name.ts';
+import { underFormerNames } from '../../primitives/keys/renames.ts';
+import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { GUESS_NOTE, GuessedNames } from '../../primitives/storage/guessed-letters.ts';
+import { readNamedFile } from '../../primitives/storage/read-file.ts';
+import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../../primitives/storage/table.ts';
+import { decodeList } from '../../primitives/storage/text.ts';
+import type { Decision } from './entry.ts';
+import { hasType, type Typed, typeIn } from './leave-types.ts';
+
+/** Enough for 100,000 objects with long reasons. */
+const MAX_BYTES = 64 * 1024 * 1024;
+
+/** Each column with the titles that people give it. */
+const TITLES = {
+  label: ['label', 'name', 'key', 'object'],
+  id: ['id'],
+  type: ['type'],
+  by: ['by', 'decided by', 'who', 'owner'],
+  reason: ['reason', 'why'],
+} as const;
+type Columns = Readonly<Record<keyof typeof TITLES, number>>;
+
+interface Row extends Decision {
+  /** For example `leave.csv:12`. */
+  readonly place: string;
+  readonly label: string;
+  /** In lower-case hex. */
+  readonly id: string;
+  /** Absent unless the row has a type that `--write-leave` writes. */
+  readonly type?: string | undefined;
+}
+
+/** An object as a list names it. `label` and `id` are hex. An object without both is listed under its name. */
+export interface NamedObject extends Versioned, Typed {
+  readonly label: string;
+  readonly id: string;
+  readonly name?: string;
+}
+
+/** A decision, with the name and the id by which its row finds objects. */
+export interface NamingRow extends Decision, Pick<Row, 'type'> {
+  /** See `formsOfKey`. */
+  readonly form: string;
+  /** Empty if the row has no id. */
+  readonly id: string;
+}
+
+export const formsOfObject = (object: NamedObject): readonly string[] => [
+  ...formsOfKey(object),
+  ...formsOfOldest(object),
+  ...formsOfAllVersions(object),
+  ...(object.label === '' && object.name ? formsOfName(object.name) : []),
+];
+
+export class LeaveList {
+  /** Maps the first form of a name to its rows. */
+  readonly #rows = new Map<string, Row[]>();
+  readonly #unused = new Set<Row>();
+  readonly #guessedNames: GuessedNames | undefined;
+  /** Sentences about the file that people may not expect from a look at it. */
+  readonly notes: readonly string[];
+
+  /** `isGuessed`: see `ListText`. */
+  constructor(rows: readonly Row[], notes: readonly string[] = [], isGuessed = false) {
+    this.notes = notes;
+    if (isGuessed)
+      this.#guessedNames = new GuessedNames(
+        rows.map(({ label, place, id }) => ({ name: label, place, isCertain: id !== '' })),
+      );
+    for (const row of rows) {
+      addTo(this.#rows, row.label === '' ? `id ${row.id}` : (formsOfName(row.label)[0] ?? ''), row);
+      this.#unused.add(row);
+    }
+  }
+
+  /** Names the rows that `find` has not returned. */
+  get unused(): readonly string[] {
+    return [...this.#unused].map(({ place, label, id }) => `${place} (${label || `id ${id}`})`);
+  }
+
+  /** Goes only by the name and the type. Whether the decision still covers the object is a question for `Decisions`. */
+  find(object: NamedObject): Decision | undefined {
+    const [row] = this.rowsFor(object);
+    return row && { by: row.by, reason: row.reason };
+  }
+
+  /**
+   * An object must match the label, the id and the type, as far as a row has them. Throws `manifest-invalid` if a row
+   * with guessed letters could mean this object instead of another one.
+   */
+  rowsFor(object: NamedObject): readonly NamingRow[] {
+    const doubt = this.#guessedNames?.doubtAbout(Buffer.from(object.label, 'hex').toString());
+    if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
+    const rows = this.#rowsNaming(object);
+    return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
+  }
+
+  #rowsNaming(object: NamedObject): readonly NamingRow[] {
+    return formsOfObject(object).flatMap((form) => {
+      const rows = (this.#rows.get(form) ?? []).filter(
+        ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),
+      );
+      for (const row of rows) this.#unused.delete(row);
+      return rows.map(({ by, reason, id, type }) => ({ by, reason, form, id, type }));
+    });
+  }
+}
+
+/** Throws `file-unreadable`, or `manifest-invalid` with the line and column of every mistake. */
+export function readLeaveList(file: string): LeaveList {
+  const problems = new Problems();
+  const bytes = readNamedFile(file, 'The list of --leave', MAX_BYTES);
+  const { text = '', isGuessed = false } = decodeList(bytes, file, problems, MAX_BYTES) ?? {};
+  const notes = isGuessed ? [GUESS_NOTE] : [];
+  const rows = problems.count === 0 ? rowsIn(text, file, problems, notes) : [];
+  if (problems.count === 0)
+    return new LeaveList(
+      rows,
+      notes.map((note) => `${basename(file)}: ${note}.`),
+      isGuessed,
+    );
+  const diagnostics = problems.list();
+  const hint = 'Correct the list, then check again. Nothing was recorded.';
+  throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
+}
+
+const ALL_TITLES: readonly string[] = Object.values(TITLES).flat();
+
+function rowsIn(text: string, file: string, problems: Problems, notes: string[]): readonly Row[] {
+  const table = csvTable(
+    text,
+    { file, problems },
+    (titles) => columnsIn(titles) ?? columnsIn(titles.map((title) => spacedTitle(title, ALL_TITLES))),
+  );
+  // Without its id or its type, a row decides about more objects. Other columns are there, or the list is refused.
+  const missing = (['label', 'id', 'type'] as const).filter((name) => table?.columns[name] === -1);
+  for (const [at, { text: title }] of table?.heading.entries() ?? []) {
+    const isUsed = Object.values(table?.columns ?? {}).includes(at);
+    const meant = isUsed ? undefined : missing.find((name) => resembledTitle(title, [name, `key ${name}`]));
+    if (meant !== undefined) notes.push(`keyferry ignores the column ${title}, which resembles ${meant}`);
+  }
+  if (table !== null) return [...table.rows].map((cells) => rowOf(cells, table.columns, { file, problems }));
+  const hint = 'begin the table with a line such as: label,by,reason';
+  problems.add({ file, line: 1, column: 1 }, 'no heading has the columns label or id, by and reason', hint);
+  return [];
+}
+
+function columnsIn(titles: readonly string[]): Columns | null {
+  const find = (name: keyof Columns): number => columnOf(titles, TITLES[name]);
+  const columns = { label: find('label'), id: find('id'), type: find('type'), by: find('by'), reason: find('reason') };
+  return Math.max(columns.label, columns.id) >= 0 && columns.by >= 0 && columns.reason >= 0 ? columns : null;
+}
+
+function rowOf(
+  cells: TableRow,
+  columns: Columns,
+  { file, problems }: { readonly file: string; readonly problems: Problems },
+): Row {
+  const line = cells[0]?.line ?? 1;
+  const cell = (name: keyof Columns) => cells[columns[name]] ?? { text: '', line, column: 1 };
+  const refuse = (name: keyof Columns, message: string): void =>
+    problems.add({ file, line: cell(name).line, column: cell(name).column }, message);
+  // keyferry writes this apostrophe into its own CSV, so that no spreadsheet takes the label for a formula.
+  const [label, id] = [
+    cell('label').text.replace(/^'(?=[=+\-@])/, ''),
+    hexDigits(cell('id').text)?.toLowerCase() ?? '',
+  ];
+  if (cell('id').text !== '' && (id === '' || id.length % 2 === 1))
+    refuse('id', 'the id is not bytes in hex; a spreadsheet may have turned it into a number');
+  else if (label === '' && id === '') refuse('label', 'the row names no object');
+  for (const name of ['by', 'reason'] as const) {
+    const why = whyNoStatement(cell(name).text);
+    if (why !== null) refuse(name, `the column ${name} is no decision: ${why}`);
+  }
+  const type = typeIn(cell('type').text);
+  return { place: `${file}:${line}`, label, id, type, by: cell('by').text, reason: cell('reason').text };
+}

@@ -1,0 +1,727 @@
+/**
+ * The ledger knows where each object of the old devices stands, and what proves it. Every object begins as "only on the
+ * old device", and only a fact changes that. Facts come from runs (run-facts.ts), and from inventories and checks
+ * (records.ts). The migrations add what people have written down (current-migration.ts). Screens and pages are views of
+ * the ledger, and the gate reads it.
+ */
+
+import { dirname, resolve } from 'node:path';
+import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
+import { isPublicObject } from '../../device/adapter.ts';
+import type { ManifestRows } from '../../device/built-in/file-states.ts';
+import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
+import { ByName } from '../../primitives/keys/by-name.ts';
+import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
+import { formsOfKey, hasName, type Versioned } from '../../primitives/keys/key-name.ts';
+import {
+  canReadData,
+  carriesMark,
+  type Locator,
+  labelHex,
+  locatorName,
+  pairOf,
+} from '../../primitives/keys/key-record.ts';
+import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
+import { isAbout, publishRenames, type Rename, Renames } from '../../primitives/keys/renames.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { namedKey } from '../plans/key-list.ts';
+import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
+import { FactTable, KeyEntry, type KeyView, type ObjectEntry } from './entry.ts';
+import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
+import { Folders } from './folders.ts';
+import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
+import { NO_PROJECT, type Project } from './project.ts';
+import type { CheckedObject, CheckResult, Grounds, RecordHead, StoredRecord } from './records.ts';
+import { isSigner, isTrustedDirectly } from './trust-rule.ts';
+
+/** A device whose keys runs or checks have read. */
+export interface ReadDevice {
+  readonly device: NamedDevice;
+  /**
+   * True if the device was checked, or if runs have moved, replaced or retired its keys. A backup or an export of
+   * public keys does not count.
+   */
+  isLeaving: boolean;
+  /** The newest run or check that has read it, among those for which `isLeaving` is true if there are any. */
+  by: Witness;
+  /** The newest inventory with names. */
+  listed?: Dated & { readonly isComplete: boolean };
+  /** The newest plan that has counted its keys. Earlier releases and other machines leave no names. */
+  counted?: Dated & { readonly keys: number };
+}
+
+export interface CheckSummary extends Dated {
+  readonly device: NamedDevice;
+  readonly others: readonly NamedDevice[];
+  /** The names of the devices that are simulated. */
+  readonly simulated: readonly string[];
+  readonly total: number;
+  /** The number of objects for which the device was still needed. */
+  readonly open: number;
+  /** Sentences about the limits of the check, and about what stays behind. */
+  readonly notes: readonly string[];
+  /** See RecordHead. */
+  readonly edition?: string | undefined;
+  readonly grounds?: Grounds | undefined;
+}
+
+export type FoundRename = Omit<Rename, 'at'>;
+
+/** The records of the other computers that share a database with this one. other-computers.ts implements it. */
+export interface SharedRecords {
+  readonly problem: KeyferryError | undefined;
+  records(onError: (error: unknown) => undefined): Promise<readonly StoredRecord[]>;
+  against(key: Locator, seenAt?: number): Promise<readonly Pick<CheckResult, 'finding' | 'reason'>[]>;
+  refresh(): Promise<void>;
+  publish(): Promise<void>;
+  beginCheck(ledger: Ledger, serial: string, dismissed: string | undefined): void;
+  endCheck(
+    ledger: Ledger,
+    head: RecordHead,
+    objects: readonly CheckedObject[],
+  ): Promise<{ readonly head: RecordHead; readonly objects: readonly CheckedObject[] }>;
+}
+
+export class Ledger {
+  /** Runs whose journals cannot be read. What they did is not known here. */
+  readonly unreadable: string[] = [];
+  /** A sentence for each record of an unknown kind or a newer version. Such a record blocks the gate. */
+  readonly unknownRecords: string[] = [];
+  readonly folders = new Folders();
+  readonly files = new ListedFiles();
+  readonly devices = new Map<string, ReadDevice>();
+  /** Maps `objectName` to the entry. */
+  readonly objects = new Map<string, ObjectEntry>();
+  /** How the newest run that copied an object has ended for it, by the same names. */
+  readonly objectCopies = new Map<string, Dated & { readonly holds: boolean }>();
+  /** The newest check of each device. */
+  readonly checks = new Map<string, CheckSummary>();
+  /** Runs that have changed keys or files, or that know since when a key is unused. */
+  readonly lastingRuns = new Set<string>();
+  /** The marks of the keys that runs create for themselves. */
+  readonly runMarks: string[] = [];
+  /** When the newest fact was established, in milliseconds since the epoch. */
+  knownAt = 0;
+  /** True if a service has got the material of any key. */
+  hasServices = false;
+  readonly project: Project;
+  /** Add the stored renames before the first run. */
+  readonly renames = new Renames();
+  /** Set if the state directory shares a database with other computers. */
+  others: SharedRecords | undefined;
+  /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
+  firstReadings: ReadonlyMap<string, number> = new Map();
+  readonly #loggedStatements = new Map<string, LoggedStatement[]>();
+  /** The names that each device has had in devices files, by its serial number. */
+  readonly #deviceNames = new Map<string, Set<string>>();
+  /** The names of the migrations whose runs have used each device, by its serial number. */
+  readonly #deviceUsers = new Map<string, Set<string | null>>();
+  readonly #openSerials = new Set<string>();
+  /** Maps a serial number to those under which the keys of that device were recorded before. */
+  readonly #restorations = new Map<string, ReadonlySet<string>>();
+  readonly #facts = new FactTable();
+  /** The first key with each name. */
+  readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
+  /** Maps the first key with a name to the other keys that have it. */
+  readonly #namesakes = new Map<KeyEntry, KeyEntry[]>();
+  /** The entries whose names other keys have taken, by `locatorName`. Their keys may exist under new names. */
+  readonly #displaced = new Map<string, KeyEntry[]>();
+  /** The number of renames that the entries have followed. */
+  #followed = 0;
+  #pairs: ReadonlyMap<string, KeyEntry> | undefined;
+  #oldest: ReadonlyMap<string, KeyEntry> | undefined;
+  #origins: ReadonlyMap<string, KeyEntry> | undefined;
+  #predecessors: ReadonlyMap<string, KeyEntry> | undefined;
+
+  constructor(project = NO_PROJECT) {
+    this.project = project;
+  }
+
+  get migrations(): readonly CurrentMigration[] {
+    return this.project.migrations;
+  }
+
+  /** Returns the facts about a key, or undefined if there are none, or if they are about another key with its name. */
+  find({
+    locator,
+    kcv = null,
+    versions,
+  }: Pick<KeyView, 'locator'> & Partial<Pick<KeyView, 'kcv' | 'versions'>>): KeyEntry | undefined {
+    return this.namesakesOf(locator).find((entry) => !entry.isOther({ kcv, versions }));
+  }
+
+  /**
+   * Like `find`. But if a different key now has the name, returns the facts about the earlier key. Use this only to
+   * withdraw a fact.
+   */
+  findOrNamesake(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry | undefined {
+    return this.find(key) ?? this.namesakesOf(key.locator)[0];
+  }
+
+  /** For facts about a key that the witness has not read. */
+  entryOf(locator: Locator): KeyEntry {
+    return this.namesakesOf(locator)[0] ?? this.#add(locator);
+  }
+
+  /**
+   * Returns the entry of a key that was seen at the time `at`. `taken` has the entries of the keys with the same name
+   * that this run or check has already seen. Returns undefined if a different key was seen under that name later.
+   */
+  seen(view: KeyView, at: number, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
+    const free = this.namesakesOf(view.locator).filter((entry) => !taken.includes(entry));
+    const entry = free.find((each) => !each.isOther(view));
+    if (entry !== undefined) return entry;
+    const [other, ...more] = free;
+    if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
+    if (other.seenAt > at) return undefined;
+    this.#displace(other);
+    return this.#add(view.locator);
+  }
+
+  get size(): number {
+    return this.#facts.rows;
+  }
+
+  get isEmpty(): boolean {
+    return this.size === 0;
+  }
+
+  /** Like `keys`, and with the entries whose names other keys have taken. */
+  *allKeys(): Iterable<KeyEntry> {
+    yield* this.keys();
+    for (const entries of this.#displaced.values()) yield* entries;
+  }
+
+  /** Records renames that devices have just proven, and lets the facts follow their keys. */
+  async follow(found: readonly FoundRename[]): Promise<void> {
+    if (found.length === 0) return;
+    const nameOf = ({ serial, class: keyClass, type, id, label }: Locator): Locator => ({
+      serial,
+      class: keyClass,
+      type,
+      id,
+      label,
+      fingerprint: null,
+    });
+    // Nobody knows when the names have changed. All known facts are older, and the command that asks is newer.
+    const at = Math.max(this.knownAt, this.renames.newestAt) + 1;
+    const renames = found.map(({ from, to, kcv }) => ({ from: nameOf(from), to: nameOf(to), kcv, at }));
+    await this.project.recordRenames(renames);
+    for (const rename of renames) this.renames.add(rename);
+    this.followRenames();
+  }
+
+  /** Gives the entries the names that their keys had at this time. Runs know a key by the name that it had then. */
+  followRenames(until = Number.POSITIVE_INFINITY): void {
+    const due = this.renames.all.slice(this.#followed).filter(({ at }) => at <= until);
+    this.#followed += due.length;
+    for (const renames of groupBy(due, ({ at }) => at).values()) this.#renameAtOnce(renames);
+  }
+
+  publishRenames(): void {
+    publishRenames(this.renames, this.#deviceNames.keys());
+  }
+
+  /** Call this once, after all facts are added. */
+  finishRenames(): void {
+    const { renames } = this;
+    const { doubted } = renames;
+    // The entries also have keys that are gone, so only the newest list of each device counts.
+    for (const { locator, destroyed, seenAt } of renames.serials.size === 0 ? [] : this.keys()) {
+      const listedAt = this.devices.get(locator.serial)?.listed?.at ?? seenAt;
+      const isListed = destroyed === undefined && seenAt >= listedAt && listedAt >= renames.newestAt;
+      if (isListed && !doubted.has(locatorName(locator))) renames.notePresent(locator);
+    }
+    this.#forgetRestoredDevices();
+    this.publishRenames();
+  }
+
+  /** A device whose keys have all come back under another serial number is no old device of its own any more. */
+  #forgetRestoredDevices(): void {
+    const former = new Set<string>();
+    for (const [serial, earlier] of this.#restorations)
+      if (this.devices.get(serial)?.isLeaving === true) for (const each of earlier) former.add(each);
+    for (const { locator } of former.size === 0 ? [] : this.keys())
+      if (this.isCounted(locator)) former.delete(locator.serial);
+    for (const serial of former) {
+      this.devices.delete(serial);
+      this.checks.delete(serial);
+    }
+  }
+
+  /** Two keys can have swapped their names, so all entries leave their places before the first one takes another. */
+  #renameAtOnce(renames: readonly Rename[]): void {
+    const moves = renames.flatMap((rename) => {
+      const entry = this.everNamed(rename.from).find((each) => isAbout(rename, each));
+      return entry === undefined ? [] : { entry, to: rename.to };
+    });
+    for (const { entry } of moves) this.#remove(entry);
+    for (const { entry, to } of moves) {
+      for (const other of this.namesakesOf(to)) this.#displace(other);
+      entry.rename(to);
+      this.#keys.set(entry);
+    }
+    for (const { from, to } of renames) {
+      const known = this.#restorations.get(to.serial) ?? new Set<string>();
+      if (from.serial !== to.serial && !known.has(from.serial))
+        this.#restorations.set(
+          to.serial,
+          new Set([...known, from.serial, ...(this.#restorations.get(from.serial) ?? [])]),
+        );
+    }
+    const newNames = new Map(renames.map(({ from, to }) => [locatorName(from), to]));
+    for (const entry of this.allKeys()) entry.renameArrivals(newNames);
+    [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
+  }
+
+  #displace(entry: KeyEntry): void {
+    this.#remove(entry);
+    if (entry.hasWork) addTo(this.#displaced, locatorName(entry.locator), entry);
+  }
+
+  #remove(entry: KeyEntry): void {
+    const displaced = this.#displaced.get(locatorName(entry.locator));
+    if (displaced?.includes(entry)) displaced.splice(displaced.indexOf(entry), 1);
+    const all = this.namesakesOf(entry.locator);
+    const [first, ...others] = all.filter((each) => each !== entry);
+    for (const each of all) this.#namesakes.delete(each);
+    if (first === undefined) this.#keys.delete(withoutBackupMark(entry.locator));
+    else this.#keys.set(first);
+    if (first !== undefined && others.length > 0) this.#namesakes.set(first, others);
+  }
+
+  /** Returns the entry of the key that this one may be under a new name. Only its demands hold. */
+  doubtAbout(key: Locator): KeyEntry | undefined {
+    const recorded = this.renames.hintedName(key);
+    return recorded && this.everNamed(recorded)[0];
+  }
+
+  /** Like `namesakesOf`, and first the entries of the keys that have lost this name to another key. */
+  everNamed(name: Locator): readonly KeyEntry[] {
+    return [...(this.#displaced.get(locatorName(name)) ?? []), ...this.namesakesOf(name)];
+  }
+
+  /** Returns the name of a key, its former names, and those of a key that it may be. A demand follows each of them. */
+  namesOf(key: Locator): readonly Locator[] {
+    return [key, ...this.renames.possibleNames(key)];
+  }
+
+  /** Returns the serial numbers that the name of this device has stood for, unless such a device is open too. */
+  formerSerials({ settings, description }: BoundDevice, open: readonly BoundDevice[]): readonly string[] {
+    const present = [description.serial, ...open.map((each) => each.description.serial)];
+    return this.#serialsNamed(settings.name).filter((serial) => !present.includes(serial));
+  }
+
+  #serialsNamed(name: string): readonly string[] {
+    return [...this.#deviceNames].flatMap(([serial, names]) => (names.has(name) ? serial : []));
+  }
+
+  *keys(): Iterable<KeyEntry> {
+    yield* this.#keys.values();
+    for (const namesakes of this.#namesakes.values()) yield* namesakes;
+  }
+
+  noteName({ name, serial }: Pick<NamedDevice, 'name' | 'serial'>): void {
+    this.#deviceNames.set(serial, (this.#deviceNames.get(serial) ?? new Set<string>()).add(name));
+  }
+
+  /** For a device that the running command has opened. */
+  noteOpen(device: Pick<NamedDevice, 'name' | 'serial'>): void {
+    this.noteName(device);
+    this.#openSerials.add(device.serial);
+  }
+
+  noteUse(serial: string, migration: string): void {
+    this.#deviceUsers.set(serial, (this.#deviceUsers.get(serial) ?? new Set<string | null>()).add(migration));
+  }
+
+  isUsedBy(serial: string, { name }: CurrentMigration): boolean {
+    return this.#deviceUsers.get(serial)?.has(name) === true;
+  }
+
+  /** True if a devices file has given this name to the device, now or in an earlier run. */
+  hasHadName(serial: string, name: string): boolean {
+    return this.#deviceNames.get(serial)?.has(name) === true;
+  }
+
+  /** Returns the migrations whose old device this is, or could be. */
+  migrationsOf(serial: string): readonly CurrentMigration[] {
+    return this.migrations.filter(({ from }) => from === null || this.hasHadName(serial, from));
+  }
+
+  /** Changes whenever people edit a migration of this device, or one of its lists. */
+  editionOf(serial: string): string {
+    const digests = this.migrationsOf(serial).map((migration) => migration.digest?.() ?? 'unreadable');
+    return [...new Set(digests)].sort().join();
+  }
+
+  /** True if any run or migration has a list of files. */
+  get namesFiles(): boolean {
+    return this.files.hasLists || this.migrations.some((each) => manifestsIn(each).length > 0);
+  }
+
+  manifestsOf(serial: string): readonly ManifestRows[] {
+    return this.migrationsOf(serial).flatMap(manifestsIn);
+  }
+
+  /** True if a migration names the list of this file under `deks`. */
+  isDataKey({ manifest }: ListedFile): boolean {
+    return this.migrations.some(({ deks }) => deks !== undefined && deks.path === manifest);
+  }
+
+  choicesOf(serial: string): readonly Choices[] {
+    return this.migrationsOf(serial).flatMap(({ choices }) => choices ?? []);
+  }
+
+  /**
+   * Like `choicesOf`, for what lets a key go. Folders that share a state directory can give one name to different
+   * devices. A name is enough for a demand, but a consent must come from a folder that works with this device.
+   */
+  consentsOf(serial: string): readonly Choices[] {
+    const possible = this.migrationsOf(serial);
+    const working = possible.filter((each) => this.#worksWith(each, serial));
+    if (working.length === possible.length) return this.choicesOf(serial);
+    const folderOf = ({ file }: CurrentMigration): string => dirname(resolve(file));
+    const folders = working.map(folderOf);
+    const isOnlyDevice = ({ from, hasOtherDevices }: CurrentMigration): boolean =>
+      !hasOtherDevices && this.#serialsNamed(from ?? '').length === 1;
+    const own = possible.filter((each) => (folders.length > 0 ? folders.includes(folderOf(each)) : isOnlyDevice(each)));
+    return own.flatMap(({ choices }) => choices ?? []);
+  }
+
+  #worksWith(migration: CurrentMigration, serial: string): boolean {
+    const restoredFrom = this.#restorations.get(serial) ?? [];
+    if ([serial, ...restoredFrom].some((each) => this.isUsedBy(each, migration))) return true;
+    if (migration.isOfCommand !== true && migration.isOfFolder !== true) return false;
+    // The devices file of the command says which device has the name today.
+    const named = this.#serialsNamed(migration.from ?? '');
+    const open = named.filter((each) => this.#openSerials.has(each));
+    return open.length > 0 ? open.includes(serial) : !named.some((each) => this.isUsedBy(each, migration));
+  }
+
+  /** Returns the files that runs have read or put under this key, and those that a manifest lists for it now. */
+  filesOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf'>): readonly ListedFile[] {
+    const { locator, versionOf } = key;
+    // A row names a key with all its versions, and its file may need any of them.
+    const own =
+      versionOf === undefined ? this.namesOf(locator) : [locator, { ...locator, id: '', label: labelHex(versionOf) }];
+    const files = new Map(own.flatMap((name) => this.files.of(name)).map((file) => [file.path, file]));
+    for (const manifest of this.manifestsOf(locator.serial)) {
+      // People also write the new name of a key into a manifest.
+      const names = [...own, ...(this.find(key)?.arrivals.map((arrival) => arrival.locator) ?? [])];
+      for (const name of manifest.namesOf(names.flatMap(formsOfKey)))
+        for (const row of manifest.byName.get(name) ?? []) {
+          const path = manifest.pathOf(row);
+          const listed = { path, manifest: manifest.path, algorithm: row.algorithm, place: this.files.placeOf(path) };
+          files.set(path, files.has(path) ? { ...listed, isSeen: true } : listed);
+        }
+    }
+    for (const file of own.flatMap((name) => this.files.under(name)))
+      files.set(file.path, { ...file, ...files.get(file.path), place: file.place });
+    return [...files.values()];
+  }
+
+  /**
+   * Returns the statement about all data that no list names, or null. The statement in a migration counts for its keys
+   * as long as it stands there, although a run may have recorded it.
+   */
+  statementOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>): string | null {
+    const locator = namedKey(key);
+    for (const choices of this.consentsOf(locator.serial)) {
+      const statement = choices.statementFor(locator) ?? choices.statement;
+      if (statement !== undefined && choices.whyUnlisted(locator) === null) return statement;
+    }
+    const { text = null, migration } = this.find(key)?.statement ?? {};
+    return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
+  }
+
+  noteLoggedStatement(serial: string, statement: LoggedStatement): void {
+    addTo(this.#loggedStatements, serial, statement);
+  }
+
+  /** Returns all statements of step 2 on a device with an audit log. A rollback does not undo a logged use. */
+  loggedStatementsOf(serial: string): readonly LoggedStatement[] {
+    return this.#loggedStatements.get(serial) ?? [];
+  }
+
+  trustIn(key: Locator & Versioned): readonly TrustStatement[] {
+    return this.consentsOf(key.serial).flatMap((choices) => choices.trustIn(key));
+  }
+
+  namedSuccessorOf(key: Locator & Versioned): string | undefined {
+    return this.consentsOf(key.serial).flatMap((choices) => choices.namedSuccessorOf(key) ?? [])[0];
+  }
+
+  /** True if the row of a replaced key names another successor. This is for screens: the gate asks the devices. */
+  awaitsAdoption(entry: KeyEntry): boolean {
+    const { arrival } = entry;
+    const name = arrival?.kind === 'successor' ? this.namedSuccessorOf(namedKey(entry)) : undefined;
+    return arrival !== undefined && name !== undefined && !hasName(arrival.locator, name);
+  }
+
+  /** True if a replaced signing key is known to lack its statement. This is for screens: the gate asks the devices. */
+  awaitsTrust(entry: KeyEntry): boolean {
+    const { locator, trust } = entry;
+    if (locator.class !== 'private' || entry.arrival?.kind !== 'successor' || entry.destroyed !== undefined)
+      return false;
+    const isNamed = this.trustIn(namedKey(entry)).length > 0;
+    if (trust === undefined)
+      return isSigner(locator.class, entry.everUses) && isTrustedDirectly(entry) === true && !isNamed;
+    if (trust.isOpen) return true;
+    // People can take a statement out of their migration again.
+    return trust.statement !== undefined && this.choicesOf(locator.serial).length > 0 && !isNamed;
+  }
+
+  noteDevice(device: NamedDevice, by: Witness, isLeaving: boolean): ReadDevice {
+    const known = this.devices.get(device.serial) ?? { device, by, isLeaving };
+    if (isLeaving || !known.isLeaving) Object.assign(known, { by, isLeaving });
+    this.devices.set(device.serial, known);
+    return known;
+  }
+
+  /**
+   * The old devices of the migration. A folder is an old device only at the site that unpacks it. If no key has left
+   * any device yet, returns all devices that runs have read.
+   */
+  get oldDevices(): readonly ReadDevice[] {
+    const read = [...this.devices.values()].filter(({ device }) => !this.folders.isPackedHere(device.serial));
+    const leaving = read.filter(({ isLeaving }) => isLeaving);
+    return leaving.length > 0 ? leaving : read;
+  }
+
+  /** False for keys that nobody has to move: public keys, the temporary keys of runs, and the pairs of handovers. */
+  isCounted(key: Locator): boolean {
+    if (key.class === 'public' || this.isTemporary(key) || this.#namesDestroyedKey(key)) return false;
+    return (
+      !this.folders.owns(key) || (this.folders.opensBackup(key) && this.devices.get(key.serial)?.isLeaving === true)
+    );
+  }
+
+  /**
+   * Finds the public keys and certificates of the pairs on this device whose private keys were destroyed by a run. They
+   * stay there, and nobody has to move them: the gate has judged them together with the private key. Without an id, the
+   * label decides, unless a check has seen an object with that label which belongs to no key.
+   */
+  destroyedPairs(serial: string): IsOfPair {
+    const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
+      destroyed !== undefined && locator.serial === serial && locator.class === 'private';
+    // Earlier releases have destroyed exportable keys of a YubiHSM without a look at their certificates.
+    const isYubiHsm = this.devices.get(serial)?.device.adapter === 'yubihsm';
+    const entries = [...this.keys()].filter((entry) => isDestroyedPair(entry) && !(isYubiHsm && entry.exportable));
+    const pairs = entries.map(({ locator }) => locator);
+    const publicKeys = new Map<string, Set<string>>();
+    for (const { mark } of entries)
+      if (mark?.fingerprint.method === 'public-key')
+        publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
+    const ids = new Set(pairs.map(({ id }) => id));
+    const labels = new Set(pairs.flatMap(({ id, label }) => (id === '' && label !== '' ? label : [])));
+    const needed = new Set<string>();
+    for (const { serial: place, object, objection } of this.objects.values()) {
+      if (place !== serial || !isPublicObject(object)) continue;
+      if (object.id === '') labels.delete(object.label);
+      else if (objection !== undefined) needed.add(`${object.id}/${object.label}`);
+    }
+    return except(needed, isAmong(ids, labels, publicKeys));
+  }
+
+  /**
+   * A YubiHSM lists certificates among its keys. True if a run has destroyed the key with the id of this one.
+   * The certificate of an exportable key still counts, until a check finds it elsewhere.
+   */
+  isOfDestroyedPair({ locator, isLoneCertificate }: Pick<KeyView, 'locator' | 'isLoneCertificate'>): boolean {
+    const hasOwned = ({ locator: { serial, id, class: keyClass }, destroyed, exportable }: KeyEntry): boolean =>
+      serial === locator.serial &&
+      id === locator.id &&
+      keyClass === 'private' &&
+      !exportable &&
+      destroyed !== undefined;
+    return this.#namesDestroyedKey(locator) || (isLoneCertificate === true && [...this.keys()].some(hasOwned));
+  }
+
+  /** True for the meta object of a key that a run has destroyed. It stays on the device, and names nothing any more. */
+  #namesDestroyedKey(object: Locator): boolean {
+    const target = metaTargetOf(object);
+    const isTarget = ({ locator: { serial, id }, destroyed }: KeyEntry): boolean =>
+      destroyed !== undefined && serial === object.serial && Number.parseInt(id, 16) === target?.id;
+    return target !== undefined && [...this.keys()].some(isTarget);
+  }
+
+  isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {
+    // Searching each of 100,000 labels for the marks of all runs would take seconds.
+    if (!object.label.includes('20')) return this.runMarks.some((mark) => object.id.startsWith(mark));
+    return carriesMark(object, ...this.runMarks);
+  }
+
+  /** The key from which this one was copied, or which was packed into this file. Ask only after all facts are added. */
+  originOf(key: Locator): KeyEntry | undefined {
+    this.#origins ??= new Map(
+      [...this.keys()].flatMap((entry) =>
+        [...entry.arrivals, ...entry.packings].flatMap(({ kind, state, locator }): [string, KeyEntry][] =>
+          kind === 'copy' && state !== 'deleted' ? [[locatorName(locator), entry]] : [],
+        ),
+      ),
+    );
+    return this.#origins.get(locatorName(key));
+  }
+
+  /** The old key that this key replaces. Ask only after all facts are added. */
+  predecessorOf(key: Locator): KeyEntry | undefined {
+    this.#predecessors ??= new Map(
+      [...this.keys()].flatMap((entry): [string, KeyEntry][] =>
+        entry.successor?.state === 'holds' ? [[locatorName(entry.successor.locator), entry]] : [],
+      ),
+    );
+    return this.#predecessors.get(locatorName(key));
+  }
+
+  /** Returns the oldest version of the key to which this later version belongs. Ask only after all runs are added. */
+  oldestOf({ locator, versionOf }: KeyEntry): KeyEntry | undefined {
+    if (versionOf === undefined) return undefined;
+    const oldest = [...(this.#oldest === undefined ? this.keys() : [])].filter(
+      ({ versions }) => versions !== undefined,
+    );
+    this.#oldest ??= new Map(oldest.map((key) => [`${key.locator.serial}/${key.locator.label}`, key]));
+    return this.#oldest.get(`${locator.serial}/${labelHex(versionOf)}`);
+  }
+
+  /**
+   * Returns the private key that belongs to a public key. A plan pairs them by their material, and gives the name of
+   * the private key if that differs. Ask only after all facts are added.
+   */
+  privateKeyOf(publicKey: Locator, name?: Pick<Locator, 'id' | 'label'>): KeyEntry | undefined {
+    const [paired] = this.namesakesOf({ ...publicKey, ...name, class: 'private' });
+    if (paired !== undefined || name !== undefined) return paired;
+    // The plans of earlier releases give no name, and neither does a plan that no longer finds the private key.
+    const nameOf = (key: Locator): string => `${key.serial}/${pairOf(key)}`;
+    this.#pairs ??= new Map(
+      [...this.keys()].filter(({ locator }) => locator.class === 'private').map((key) => [nameOf(key.locator), key]),
+    );
+    return this.#pairs.get(nameOf(publicKey));
+  }
+
+  /** Undefined if no service has the material of this key, or of a key from which it was copied. */
+  serviceOf(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry['service'] {
+    const own = this.find(key)?.service;
+    if (own !== undefined || !this.hasServices) return own;
+    return this.originsOf(key.locator).find(({ service }) => service !== undefined)?.service;
+  }
+
+  /** Returns the key from which this one was copied, the key from which that one was copied, and so on. */
+  originsOf(key: Locator): readonly KeyEntry[] {
+    const origins: KeyEntry[] = [];
+    // A key that was copied back to its first device is a copy of its own copy.
+    for (let from = this.originOf(key); from && !origins.includes(from); from = this.originOf(from.locator))
+      origins.push(from);
+    return origins;
+  }
+
+  /**
+   * Returns the data that may still need this replaced key, or null if none does: the key has a copy or reads no data,
+   * or all listed files are in place and somebody has said that nothing else needs it.
+   */
+  openDataOf(key: KeyEntry | undefined): OldData | null {
+    const entry = key?.arrival?.kind === 'successor' ? (this.oldestOf(key) ?? key) : key;
+    if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, entry.uses)) return null;
+    const data = { files: this.filesOf(entry), elsewhere: this.statementOf(entry) };
+    return isDataDone(data) && !this.awaitsCutOver(entry) ? null : data;
+  }
+
+  /**
+   * True for a replaced key of a migration that keyferry cannot switch off, until its applications have changed to the
+   * successor. That is when its listed files are put in place, or when `migrate --cut-over` says so for a key without.
+   * A rotation of the old key needs a new cut-over.
+   */
+  awaitsCutOver(entry: KeyEntry, versions = entry.versions): boolean {
+    const { locator, arrival, uses } = entry;
+    const adapter = this.devices.get(locator.serial)?.device.adapter ?? '';
+    if (arrival?.kind !== 'successor' || canSwitchOffKeys({ adapter })) return false;
+    if (this.migrationsOf(locator.serial).length === 0) return false;
+    if (entry.isRotatedSinceCutOver(versions)) return true;
+    if (entry.cutOver === arrival.by.run) return false;
+    // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
+    const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
+    if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
+    if (!canReadData(locator.class, uses)) return false;
+    const files = this.filesOf(entry);
+    return files.length === 0 || files.some(({ place }) => place !== 'in-place');
+  }
+
+  /** The runs on which the facts of the ledger depend. */
+  get neededRuns(): ReadonlySet<string> {
+    const runs = new Set([...this.lastingRuns, ...this.files.runs]);
+    const add = (fact: Pick<Dated, 'by'> | undefined): unknown => fact?.by.run && runs.add(fact.by.run);
+    for (const device of this.devices.values()) [device, device.counted].forEach(add);
+    for (const key of this.keys())
+      [...key.arrivals, ...key.packings, ...key.outcomes, key.packaged, key.receipt, key.trial].forEach(add);
+    return runs;
+  }
+
+  /** Returns the entries of all keys that have had this name at the same time. */
+  namesakesOf(locator: Locator): readonly KeyEntry[] {
+    const first = this.#keys.get(withoutBackupMark(locator));
+    return first === undefined ? [] : [first, ...(this.#namesakes.get(first) ?? [])];
+  }
+
+  #add(locator: Locator): KeyEntry {
+    const first = this.#keys.get(withoutBackupMark(locator));
+    const entry = new KeyEntry(locator, this.#facts);
+    if (first === undefined) this.#keys.set(entry);
+    else addTo(this.#namesakes, first, entry);
+    return entry;
+  }
+}
+
+/** Finds the entries of the keys that one witness has seen. It gets keys with the same name one after the other. */
+export class Sightings {
+  readonly #ledger: Ledger;
+  #name = '';
+  #taken: { readonly entry: KeyEntry; readonly material: string | undefined }[] = [];
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+  }
+
+  /** Returns undefined for a second copy of the same key, and for a key that another one has replaced since. */
+  entryOf(view: KeyView, at: number): KeyEntry | undefined {
+    const name = locatorName(view.locator);
+    if (name !== this.#name) [this.#name, this.#taken] = [name, []];
+    const material = view.locator.fingerprint?.value;
+    if (material !== undefined && this.#taken.some((key) => key.material === material)) return undefined;
+    const entry = this.#ledger.seen(
+      view,
+      at,
+      this.#taken.map((key) => key.entry),
+    );
+    if (entry !== undefined) this.#taken.push({ entry, material });
+    return entry;
+  }
+}
+
+export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>
+  [manifest, deks].filter((each) => each !== undefined);
+
+export type IsOfPair = (object: Pick<OtherObject, 'id' | 'label' | 'certifiedKeys'>) => boolean;
+
+/**
+ * This is outside the class, because a closure there would keep the ledger in memory. `publicKeys` maps each salt to
+ * the fingerprints with that salt.
+ */
+function isAmong(
+  ids: ReadonlySet<string>,
+  labels: ReadonlySet<string>,
+  publicKeys: ReadonlyMap<string, ReadonlySet<string>>,
+): IsOfPair {
+  const isKnown = (spki: string): boolean =>
+    [...publicKeys].some(([salt, values]) =>
+      values.has(fingerprintOf('public-key', Buffer.from(salt, 'hex'), Buffer.from(spki, 'hex')).value),
+    );
+  return ({ id, label, certifiedKeys = [] }) =>
+    (id === '' ? labels.has(label) : ids.has(id)) || certifiedKeys.some(isKnown);
+}
+
+/** An object that a check has missed on the new device is still needed when a key with its id is destroyed. */
+function except(needed: ReadonlySet<string>, isOfPair: IsOfPair): IsOfPair {
+  return (object) => !needed.has(`${object.id}/${object.label}`) && isOfPair(object);
+}

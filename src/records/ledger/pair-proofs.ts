@@ -1,0 +1,81 @@
+/**
+ * Keeps the proof that an EC or Ed25519 private key belongs to its public key, because a key that is switched off may
+ * give no new one. Only a step of the retirement records such a proof. An earlier run or check does not, because
+ * somebody may have replaced the key since.
+ */
+
+import { originOf, type PairProof, provingUses } from '../../device/proof/own-public-key.ts';
+import { type KeyRecord, usesIn } from '../../primitives/keys/key-record.ts';
+import { type KeyEntry, newer, viewOf } from './entry.ts';
+import type { Dated, NamedDevice } from './facts.ts';
+import type { Ledger } from './ledger.ts';
+import { type RecordLine, writeRecord } from './records.ts';
+
+/** Returns undefined for other keys, and for a key that has no use with which it could prove itself. */
+function proofBy(key: KeyRecord, salt: string): PairProof | undefined {
+  const { fingerprint, uniqueId } = key.locator;
+  if (key.class !== 'private' || key.type === 'rsa' || fingerprint === null || provingUses(key).length === 0)
+    return undefined;
+  return { fingerprint, salt, uses: usesIn(key.attributes), origin: originOf(key), uniqueId };
+}
+
+/**
+ * For a key that has passed the gate in a run of step 1 or 2. The gate has used the key, unless a successor or
+ * `verify: weak` has cleared it. Releases up to 0.6.0 did not use a key with a usage limit either.
+ */
+export function addProofOfStep(entry: KeyEntry, key: KeyRecord, { by, at }: Dated): void {
+  const { arrival } = entry;
+  if (arrival?.kind === 'successor' || arrival?.by.isWeak || key.restrictions?.['usage-limit'] !== undefined) return;
+  const proof = proofBy(key, by.salt);
+  if (proof !== undefined) entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof });
+}
+
+/** A key that can give a new proof must do so, before it is switched off again. */
+export function endPairProof(entry: KeyEntry, { by, at }: Dated): void {
+  if (entry.locator.type !== 'rsa') entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof: undefined });
+}
+
+export function addRecordedProof(entry: KeyEntry, { pairProof }: RecordLine, { by, at }: Dated): void {
+  if (pairProof !== undefined)
+    entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof: pairProof ?? undefined });
+}
+
+interface Occasion {
+  readonly home: string;
+  readonly device: NamedDevice;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly salt: string;
+}
+
+/** For keys that have proven themselves in a step that is blocked, so that the vendor's tool can switch them off. */
+export async function recordPairProofs(occasion: Occasion, keys: readonly KeyRecord[]): Promise<void> {
+  const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false, pairProof: proofBy(key, occasion.salt) }));
+  await write(occasion, lines);
+}
+
+/** Ends the proofs of keys that a check has found to be other keys. The next check would forget that finding. */
+export async function recordRefutedProofs(
+  occasion: Occasion,
+  ledger: Ledger,
+  checked: readonly RecordLine[],
+): Promise<void> {
+  const lines = checked.flatMap((line) => {
+    if (!('key' in line) || line.result?.finding !== 'other-key') return [];
+    // If the key is switched off, the finding may be about its copy, and the key could not prove itself again.
+    if (!line.key.uses.includes('sign') && !line.key.uses.includes('derive')) return [];
+    return ledger.find(line.key)?.pairProof === undefined ? [] : { key: line.key, isCertified: false, pairProof: null };
+  });
+  await write(occasion, lines);
+}
+
+/** The record is a refusal, because all of those are kept. It names no other device, so it denies no copy. */
+async function write(
+  { home, device: { name, adapter, serial }, at, salt }: Occasion,
+  lines: readonly RecordLine[],
+): Promise<void> {
+  if (lines.length === 0) return;
+  const device = { name, adapter, serial };
+  const head = { kind: 'refusal', at, device, others: [], salt, isComplete: false, total: lines.length } as const;
+  await writeRecord(home, head, lines, 'pair-proofs');
+}

@@ -1,0 +1,47 @@
+/** The ledger is history. The project has the operator's files of today, and the records that a question adds. */
+
+import { logsUse } from '../../device/abilities.ts';
+import type { KeyDevice } from '../../device/adapter.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import type { Rename } from '../../primitives/keys/renames.ts';
+import type { CurrentMigration } from './current-migration.ts';
+import type { NamedDevice } from './facts.ts';
+import type { Reading } from './first-reading.ts';
+import type { TrustRecord } from './trust-record.ts';
+import type { RecordedUse, UsageRecord } from './usage-record.ts';
+
+export interface Project {
+  /** This is another list after each change of their files. */
+  readonly migrations: readonly CurrentMigration[];
+  /** Reads the migrations again if their files have changed. A run can wait for days before it destroys a key. */
+  refresh(): Promise<void>;
+  /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
+  keysSince(reading: Reading, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]>;
+  /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
+  readonly bindTrust: TrustRecord['bind'];
+  recordWorking(sighting: Sighting): Promise<void>;
+  recordRenames(renames: readonly Rename[]): Promise<void>;
+  /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
+  readUsage(device: KeyDevice, reported?: RecordedUse): Promise<UsageRecord | null>;
+}
+
+/** For a ledger without a state directory. It vouches for nothing. */
+export const NO_PROJECT: Project = {
+  migrations: [],
+  refresh: () => Promise.resolve(),
+  keysSince: async (_reading, keys) => keys,
+  bindTrust: async () => false,
+  recordWorking: () => Promise.resolve(),
+  recordRenames: () => Promise.resolve(),
+  async readUsage(device) {
+    if (logsUse(device)) throw new Error('an audit log can be read only with a state directory');
+    return null;
+  },
+};
+
+export interface Sighting {
+  readonly device: NamedDevice;
+  readonly keys: readonly KeyRecord[];
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+}

@@ -1,0 +1,149 @@
+/** Turns the records of records.ts into facts of the ledger. Add them after the runs, oldest first. */
+
+import { isPublicObject, type OtherObject } from '../../device/adapter.ts';
+import { compactLocator } from '../../primitives/keys/compact-record.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import type { KeyEntry, ObjectEntry } from './entry.ts';
+import type { Dated, Witness } from './facts.ts';
+import { isCleared } from './findings.ts';
+import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
+import { addRecordedProof } from './pair-proofs.ts';
+import { notesOf, type RecordHead, type RecordLine, type StoredRecord } from './records.ts';
+import { addResult } from './result-facts.ts';
+
+/**
+ * Only public objects have their digest in the name. The digest of a possible secret is salted, so it is not stable.
+ */
+export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners' | 'name'>): string =>
+  [serial, kind, id, label, isPublicObject({ kind }) ? digest : ''].join('/');
+
+export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<void> {
+  const { head, lines } = withPresentNames(record, ledger);
+  const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
+  const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
+  const fact = { by, at };
+  for (const each of by.devices) ledger.noteName(each);
+  if (kind === 'refusal') {
+    for await (const line of lines()) {
+      if (!('key' in line)) continue;
+      ledger.findOrNamesake(line.key)?.lose(others, at);
+      const entry = ledger.find(line.key);
+      if (entry === undefined) continue;
+      if (line.key.uses.length > 0) entry.noteWorking(at);
+      addRecordedProof(entry, line, fact);
+      if (line.result?.copy !== undefined) addFoundCopy(entry, line.result.copy, fact);
+    }
+    ledger.knownAt = Math.max(ledger.knownAt, at);
+    return;
+  }
+  if (kind === 'cut-over') {
+    ledger.knownAt = Math.max(ledger.knownAt, at);
+    for await (const line of lines()) {
+      if (!('key' in line)) continue;
+      const entry = ledger.find(line.key);
+      if (entry === undefined) continue;
+      entry.cutOver = line.successorFrom;
+      entry.cutOverVersion = line.latestVersion ?? line.key.versions?.latest;
+    }
+    return;
+  }
+  const read = kind === 'check' ? noteChecked(ledger, head, by) : ledger.devices.get(device.serial);
+  if (read === undefined) return;
+  const sightings = new Sightings(ledger);
+  const objects = new Map<string, ObjectEntry>();
+  let open = 0;
+  const hints: { readonly key: Locator; readonly recorded: Locator }[] = [];
+  for await (const line of lines()) {
+    const { result } = line;
+    if (result !== undefined && !isCleared(result)) open += 1;
+    if ('other' in line) {
+      let name = objectName(device.serial, line.other);
+      while (objects.has(name)) name += '+';
+      const earlier = result === undefined ? ledger.objects.get(name) : undefined;
+      const copy = result?.finding === 'same' || result?.finding === 'expiring' ? fact : earlier?.copy;
+      objects.set(name, {
+        serial: device.serial,
+        object: line.other,
+        copy,
+        checkedAt: result === undefined ? earlier?.checkedAt : at,
+        objection: result === undefined || isCleared(result) ? earlier?.objection : result,
+        decision: result?.decision ?? earlier?.decision,
+      });
+      continue;
+    }
+    const view = { ...line.key, locator: compactLocator(line.key.locator) };
+    if (ledger.isOfDestroyedPair(view)) view.isLogin = true;
+    const entry = sightings.entryOf(view, at);
+    if (entry === undefined) continue;
+    entry.see(view, fact, kind === 'check');
+    if (line.workedAt !== undefined) entry.noteWorking(line.workedAt);
+    if (isComplete) entry.isCertified = line.isCertified;
+    if (line.isTrustAnchor) entry.isTrustAnchor = true;
+    if (result !== undefined) addResult({ ledger, entry, view, result, fact });
+    const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, at);
+    if (recorded && locatorName(recorded) !== locatorName(view.locator)) hints.push({ key: view.locator, recorded });
+  }
+  if (kind === 'check') ledger.renames.setHints(device.serial, hints);
+  if (isComplete)
+    for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
+  for (const [name, entry] of objects) ledger.objects.set(name, entry);
+  read.listed = { ...fact, isComplete };
+  ledger.knownAt = Math.max(ledger.knownAt, at);
+  if (kind === 'check' && read.isLeaving)
+    ledger.checks.set(device.serial, {
+      ...fact,
+      device,
+      others,
+      simulated,
+      total,
+      open,
+      notes: notesOf(head),
+      edition: head.edition,
+      grounds: head.grounds,
+    });
+}
+
+/** The entries have the names of today, because records are added after all runs and renames. */
+function withPresentNames(record: StoredRecord, { renames }: Ledger): StoredRecord {
+  const { head } = record;
+  if (renames.newestAt <= head.at) return record;
+  async function* lines(): AsyncIterable<RecordLine> {
+    for await (const line of record.lines()) {
+      if (!('key' in line)) {
+        yield line;
+        continue;
+      }
+      const { key, result } = line;
+      const copy = result?.copy && renames.presentName(result.copy, head.at);
+      const locator = renames.presentName(key.locator, head.at, key.kcv);
+      yield { ...line, key: { ...key, locator }, ...(result && copy && { result: { ...result, copy } }) };
+    }
+  }
+  return { head, lines };
+}
+
+/**
+ * A check marks the checked device as an old device. But people can swap the old and the new device on the command
+ * line, and every key would then count twice. So the runs decide which device is the old one. Without runs, the newer
+ * check decides.
+ */
+function noteChecked(ledger: Ledger, { device, others }: RecordHead, by: Witness): ReadDevice {
+  const known = ledger.devices.get(device.serial);
+  if (known?.isLeaving === true) return known;
+  const leaving = others.flatMap(({ serial }) => ledger.devices.get(serial) ?? []).filter(({ isLeaving }) => isLeaving);
+  const isReverse = leaving.length === others.length && leaving.every((other) => other.by.run !== null);
+  for (const other of leaving) {
+    if (other.by.run !== null || !other.by.devices.some(({ serial }) => serial === device.serial)) continue;
+    other.isLeaving = false;
+    ledger.checks.delete(other.device.serial);
+  }
+  // People who have written a migration for the way back have not swapped the devices by mistake.
+  const isMeant = ledger.choicesOf(device.serial).some(({ to }) => others.some(({ name }) => name === to));
+  return ledger.noteDevice(device, by, isMeant || !isReverse);
+}
+
+/** See found-copies.ts. */
+function addFoundCopy(entry: KeyEntry, copy: Locator, fact: Dated): void {
+  const locator = compactLocator(copy);
+  entry.arrive({ ...fact, kind: 'copy', locator, source: locator.fingerprint, isCompared: true, state: 'holds' });
+}

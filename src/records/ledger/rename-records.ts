@@ -1,0 +1,44 @@
+/** Stores the renames that one command has proven. Older records keep the names that their keys had then. */
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
+import type { Rename } from '../../primitives/keys/renames.ts';
+import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
+import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from './records.ts';
+import { sharedFolder } from './shared-folder.ts';
+
+const FORMAT = STATE_RECORDS.renames.version;
+
+const nameOf = ({ from, to, at }: Rename): string => `${at} ${locatorName(from)} ${locatorName(to)}`;
+
+export async function recordRenames(home: string, renames: readonly Rename[]): Promise<void> {
+  const path = ledgerPath(home, 'renames', renames.map(nameOf).join());
+  await writeLines(path, 'The new names of keys', { format: FORMAT, total: renames.length }, renames);
+}
+
+async function renamePaths(home: string): Promise<readonly string[]> {
+  return [...(await recordPaths(home, ['renames'])), ...(await recordPaths(sharedFolder(home), ['renames']))];
+}
+
+export const hasRenames = async (home: string): Promise<boolean> => (await renamePaths(home)).length > 0;
+
+/** Returns the renames of all computers, oldest first. `onError` gets the error of each file that cannot be read. */
+export async function readRenames(home: string, onError: (error: unknown) => undefined): Promise<readonly Rename[]> {
+  const renames = new Map<string, Rename>();
+  for (const path of await renamePaths(home))
+    for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
+  return [...renames.values()].sort((a, b) => a.at - b.at);
+}
+
+async function renamesIn(path: string): Promise<readonly Rename[]> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'Restore this file from a backup. Without one, delete it, and give the renamed keys their former names.',
+    });
+  const values: object[] = [];
+  for await (const value of valuesIn(path, damaged)) values.push(value);
+  const [{ format = 0, total } = {}, ...lines] = values as [{ format?: number; total?: number }?, ...Partial<Rename>[]];
+  if (format > FORMAT) throw newerRecord(path);
+  const renames = lines.filter((line): line is Rename => Boolean(line.from && line.to && line.at));
+  if (renames.length !== total) throw damaged('it lacks lines');
+  return renames;
+}

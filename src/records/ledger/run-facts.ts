@@ -1,0 +1,630 @@
+/**
+ * Turns the journal of a run into facts of the ledger. An item establishes only the facts that its steps declare, and
+ * only if it has finished. So a run that declares nothing changes nothing.
+ */
+
+import { existsSync } from 'node:fs';
+import type { Fact } from '../../device/action-spec.ts';
+import type { FileRow } from '../../device/built-in/described-files.ts';
+import type { CutOver } from '../../device/built-in/file-states.ts';
+import { provingUses } from '../../device/proof/own-public-key.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { compactLocator, onlyCopy, sharedText } from '../../primitives/keys/compact-record.ts';
+import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../../primitives/keys/key-record.ts';
+import { markText } from '../../primitives/keys/run-mark.ts';
+import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { pinnedDocument } from '../plans/digest.ts';
+import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plans/facts.ts';
+import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plans/model.ts';
+import { rewritesRequests } from '../plans/rewriting.ts';
+import { workOf } from '../plans/work.ts';
+import { addArrival } from './arrival-facts.ts';
+import type { Consent } from './current-migration.ts';
+import { isOff, type KeyEntry, newer, viewOf } from './entry.ts';
+import type { Arrival, Dated, Outcome, SwitchOff, UnusedStatement, Witness } from './facts.ts';
+import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
+import { type Ledger, Sightings } from './ledger.ts';
+import type { FilePlace, SeenRow } from './listed-files.ts';
+import type { MovedManifest } from './moved-manifest.ts';
+import { addProofOfStep, endPairProof } from './pair-proofs.ts';
+import { addPreparedKey } from './prepared-keys.ts';
+import { objectName } from './record-facts.ts';
+
+export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
+  readonly leftovers?: readonly { readonly object: string }[];
+  readonly plan: PlanHead;
+  /** The phase of the run. */
+  readonly state: string;
+  /** False if the run can still be resumed or cancelled. */
+  readonly isOver: boolean;
+  readonly isRollback: boolean;
+  /** Milliseconds since the epoch. */
+  readonly startedAt: number;
+}
+
+/** Runs must be added from the oldest to the newest. The items are not kept, because they would double the memory. */
+export async function addRun(ledger: Ledger, record: RecordedRun, moved: MovedManifest | null = null): Promise<void> {
+  const facts = new RunFacts(ledger, record, moved);
+  for await (const stored of record.items()) facts.addItem(stored);
+  facts.finish();
+}
+
+/** True if the item is rolled back, but its copy is from an earlier run and is still there. */
+export function hasKeptItsCopy({ plan, entries }: Pick<RecordedRun, 'plan' | 'entries'>, stored: StoredItem): boolean {
+  if (stored.state !== 'rolled-back') return false;
+  const called: string[] = [];
+  for (const { entry } of entries({ kinds: ['intent'], scopes: ['each'], item: stored.item.index }))
+    if (entry.kind === 'intent') called.push(entry.call.step);
+  return onlyCompletesCopy(plan.each, called);
+}
+
+/** Adds only what a run says about folders and their key pairs, without reading most of its items. */
+export async function addFolders(ledger: Ledger, record: RecordedRun): Promise<void> {
+  const facts = new RunFacts(ledger, record);
+  if (workOf(record.plan).kind === 'destroy' && ledger.folders.hasOpeners)
+    for await (const stored of record.items(['migrated'])) facts.addItem(stored);
+}
+
+/** An operator's own playbook can name the hash in the key spec of the one step that creates its KMS keys. */
+function hashNamedIn(plan: PlanHead): string | undefined {
+  type Steps = readonly { readonly when?: unknown; readonly with?: { readonly spec?: unknown } }[];
+  const { each = [] } = (pinnedDocument(plan) ?? {}) as { readonly each?: Steps };
+  const specified = each.flatMap((step) => (step.when === undefined && readHash(step.with?.spec)) || []);
+  return specified.length === 1 ? specified[0] : readHash(plan.inputs.hmac_hash);
+}
+
+export const witnessOf = (run: string, plan: PlanHead): Witness => ({
+  run,
+  plannedAt: Date.parse(plan.createdAt),
+  salt: plan.salt,
+  devices: plan.devices,
+  prefix: typeof plan.inputs.prefix === 'string' ? plan.inputs.prefix : undefined,
+  differs: namedDifferences(plan),
+  isWeak: (pinnedDocument(plan) as { readonly verify?: unknown } | null)?.verify === 'weak',
+  isEscrow: isEscrow(plan),
+  inputs: Object.fromEntries(Object.entries(plan.inputs).map(([name, value]) => [name, String(value)])),
+  typedInputs: plan.migrationPlan === undefined ? plan.typedInputs : undefined,
+  hmacHash: hashNamedIn(plan),
+  aliases: aliasSteps(plan).length === 0 ? undefined : new Map(),
+  aliasLabels: plan.migration === undefined ? undefined : new Map(),
+});
+
+/** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */
+export const statementIn = ({ elsewhere }: Readonly<Record<string, unknown>>): string | undefined =>
+  asStatement(elsewhere, 'elsewhere');
+
+export const asStatement = (text: unknown, subject: string): string | undefined =>
+  typeof text === 'string' && whyNoStatement(text, subject) === null ? text : undefined;
+
+export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent => ({
+  statement: statementIn(inputs),
+  trust: asStatement(inputs.trust, 'trust'),
+  allowedLosses: lossesIn(inputs.allow_lost),
+  hmacHash: readHash(inputs.hmac_hash),
+});
+
+/** Plans of earlier releases record no fact for these steps. */
+const aliasSteps = ({ each }: PlanHead): string[] =>
+  each.filter((line) => /\.(point|create)-alias$/.test(line.do)).map(({ id }) => id);
+
+const NEVER = (): boolean => false;
+
+/** Returns a test of the migration as it is at each call. A file that cannot be read has removed nothing. */
+function removalFrom(ledger: Ledger, plan: PlanHead): () => boolean {
+  const name = migrationOf(plan);
+  const serial = plan.inventory?.serial ?? '';
+  return () => {
+    const own = ledger.migrations.filter((migration) => migration.name === name);
+    // People can rename their migration.
+    const all = own.length > 0 ? own.flatMap(({ choices }) => choices ?? []) : ledger.choicesOf(serial);
+    return all.length > 0 && all.every(({ unused }) => unused === undefined);
+  };
+}
+
+const ARRIVALS = ['successor', 'service-copy', 'copy'] as const;
+const SWITCHES = { 'encryption-off': 'encryption', 'decryption-off': 'decryption' } as const;
+
+/** Later plans need runs with these facts even if they found everything done. */
+const LASTING: readonly Fact[] = [
+  'encryption-off',
+  'decryption-off',
+  'unused',
+  'successor',
+  'result',
+  'result-in-place',
+];
+
+interface RequestOutputs {
+  readonly request?: string;
+  readonly content?: { readonly der?: string };
+}
+
+class RunFacts {
+  readonly #ledger: Ledger;
+  readonly #record: RecordedRun;
+  readonly #by: Witness;
+  readonly #sightings: Sightings;
+  readonly #plannedAt: number;
+  /** The steps for each item, by the fact that they establish. */
+  readonly #lines = new Map<Fact, readonly PlanStepLine[]>();
+  /** Maps the index of an item to the time at which its key was destroyed. */
+  readonly #destroyed = new Map<number | null, number>();
+  readonly #compared = new Map<number | null, Fingerprint>();
+  /** Maps the ids of the steps that switch off uses to the indexes of the items for which they have begun. */
+  readonly #switched = new Map<string, Set<number | null>>();
+  /** The items for which the run has begun to record that their keys are unused. */
+  readonly #stated = new Map<
+    number | null,
+    Pick<UnusedStatement, 'fingerprint' | 'logPosition' | 'logStart' | 'isRemoved'>
+  >();
+  /** The indexes of the items for which a successor may have been generated. */
+  readonly #generating = new Set<number | null>();
+  /** The items for whose successors the run has written a CSR. */
+  readonly #requested = new Map<number | null, RequestOutputs>();
+  /** The result that the run has put in place for each item. */
+  readonly #committed = new Map<number | null, CutOver>();
+  readonly #aliases = new Map<number | null, string>();
+  readonly #moved: MovedManifest | null;
+  /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
+  readonly #rows: Readonly<Record<'moved' | 'other', SeenRow[]>> = { moved: [], other: [] };
+  readonly #statement: string | undefined;
+
+  constructor(ledger: Ledger, record: RecordedRun, moved: MovedManifest | null = null) {
+    const { run, plan } = record;
+    this.#moved = moved;
+    for (const device of plan.devices) ledger.noteName(device);
+    const migration = migrationOf(plan);
+    if (migration !== undefined) for (const { serial } of plan.devices) ledger.noteUse(serial, migration);
+    this.#ledger = ledger;
+    this.#record = record;
+    this.#sightings = new Sightings(ledger);
+    // A plan file can be older than its run.
+    this.#plannedAt = Math.min(Date.parse(plan.createdAt), record.startedAt);
+    ledger.followRenames(this.#plannedAt);
+    this.#statement = statementIn(plan.inputs);
+    this.#by = witnessOf(run, plan);
+    ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));
+    ledger.knownAt = Math.max(ledger.knownAt, record.startedAt);
+    if (LASTING.some((fact) => this.#has(fact))) ledger.lastingRuns.add(run);
+    this.#addFolders();
+    this.#addResultsOfPrepare();
+    this.#readCalls();
+  }
+
+  addItem(stored: StoredItem): void {
+    const { source } = stored.item;
+    const ending = endingOf(stored);
+    const { run, startedAt, isRollback } = this.#record;
+    // A rollback records the items that it keeps once more, but does not prove them again. So they get the time at
+    // which the run started.
+    const at = stored.at === null || (isRollback && ending === 'done') ? startedAt : stored.at;
+    this.#ledger.knownAt = Math.max(this.#ledger.knownAt, stored.at ?? 0);
+    if (ending === 'done' && !this.#has('packed') && !this.#has('trial')) this.#ledger.lastingRuns.add(run);
+    if (source.kind === 'file') this.#addFile(stored, source, ending, at);
+    else if (isObjectClass(source.record.class)) this.#addObject(source.record, ending, at);
+    else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, { by: this.#by, at });
+    else this.#addKey(stored, source.record, ending, { by: this.#by, at });
+  }
+
+  finish(): void {
+    const { plan } = this.#record;
+    if (this.#has('result') || this.#has('result-in-place')) this.#addLists();
+    const { inventory } = plan;
+    const device = plan.devices.find(({ serial }) => serial === inventory?.serial);
+    if (inventory === undefined || device === undefined || !this.#countsKeys(device)) return;
+    // A deletion on the old device alone does not know the target, which suggested commands need.
+    const isAlone = plan.devices.length === 1 && workOf(plan).kind === 'destroy';
+    const earlier = isAlone ? this.#ledger.devices.get(device.serial)?.by : undefined;
+    const known = this.#ledger.noteDevice(device, earlier ?? this.#by, this.#isLeaving(device));
+    known.counted = newer(known.counted, { by: this.#by, at: this.#plannedAt, keys: inventory.keys });
+  }
+
+  #addLists(): void {
+    const [{ files }, { inputs }] = [this.#ledger, this.#record.plan];
+    const { moved, other } = this.#rows;
+    const today = this.#moved?.isProven ? { ...inputs, manifest: this.#moved.path } : null;
+    // A row that has left the manifest ends when the new place is read, unless its file is still at the old place.
+    const staying = new Set(other.filter(({ path }) => today === null || existsSync(path)));
+    files.addList(inputs, [...staying]);
+    if (today !== null) files.addList(today, [...moved, ...other.filter((row) => !staying.has(row))]);
+  }
+
+  #linesOf(fact: Fact): readonly PlanStepLine[] {
+    const { each, afterEach = [] } = this.#record.plan;
+    const lines = this.#lines.get(fact) ?? [...factLines(each, fact), ...factLines(afterEach, fact)];
+    this.#lines.set(fact, lines);
+    return lines;
+  }
+
+  #has(fact: Fact): boolean {
+    return this.#linesOf(fact).length > 0;
+  }
+
+  #devicesOf(lines: readonly PlanStepLine[]): readonly PlanDevice[] {
+    return this.#record.plan.devices.filter(({ name }) => lines.some(({ device }) => device === name));
+  }
+
+  /** A run that only destroys keys or rotates them does not say that the other keys of the device should leave it. */
+  #countsKeys({ serial }: PlanDevice): boolean {
+    const { kind } = workOf(this.#record.plan);
+    return !['destroy', 'rotate', 'try'].includes(kind) || this.#ledger.devices.has(serial);
+  }
+
+  #isLeaving({ serial }: PlanDevice): boolean {
+    const { kind } = workOf(this.#record.plan);
+    const isBackup = this.#devicesOf(this.#linesOf('packed')).some(
+      (to) => this.#ledger.folders.get(to.serial)?.isBackup,
+    );
+    if (kind === 'try' || isBackup || kind === 'other') return false;
+    return kind !== 'destroy' || this.#ledger.devices.get(serial)?.isLeaving === true;
+  }
+
+  #addFolders(): void {
+    const { folders } = this.#ledger;
+    const { plan } = this.#record;
+    for (const device of this.#devicesOf(this.#linesOf('packed'))) folders.note(device).isPackedHere = true;
+    for (const device of this.#devicesOf(factLines([...plan.prepare, ...plan.finally], 'backup')))
+      folders.note(device).isBackup = true;
+    const [opening] = this.#devicesOf([...this.#linesOf('copy'), ...this.#linesOf('trial')]);
+    const source = plan.devices.find(({ serial, driver }) => serial === plan.inventory?.serial && driver === 'folder');
+    const { name } = plan.inputs;
+    if (source === undefined || opening === undefined || typeof name !== 'string') return;
+    if (plan.summary.move + plan.summary.duplicate === 0) return;
+    const folder = folders.note(source);
+    folders.noteOpening(folder, opening.serial, name);
+    // Only a handover is answered with receipts.
+    folder.isBackup ||= !this.#has('receipt');
+  }
+
+  /** Steps that run once can generate the pair of a folder, or a key whose material they give to a service. */
+  #addResultsOfPrepare(): void {
+    const { run, plan, state, startedAt, entries } = this.#record;
+    const isOpening = factLines(plan.prepare, 'opener').length > 0;
+    const [service] = this.#devicesOf(factLines(plan.prepare, 'service-copy'));
+    if (!isOpening && service === undefined) return;
+    // A cancelled run deletes what it has created.
+    const destroyedBy = state === 'cancelled' ? run : null;
+    const path = typeof plan.inputs.folder === 'string' ? plan.inputs.folder : null;
+    for (const { entry } of entries({ kinds: ['outcome'], scopes: ['prepare'] })) {
+      const outputs = (entry.kind === 'outcome' && entry.outputs) || {};
+      for (const { locator } of Object.values(outputs).filter(isKeyRef)) {
+        const device = plan.devices.find(({ serial }) => serial === locator.serial)?.name ?? '';
+        const opener = {
+          run,
+          locator,
+          device,
+          path,
+          since: startedAt,
+          publicKey: String(outputs.spki_sha256),
+          destroyedBy,
+        };
+        if (isOpening && locator.class === 'private') this.#ledger.folders.addOpener(opener);
+        if (
+          service !== undefined &&
+          destroyedBy === null &&
+          locator.class === 'secret' &&
+          locator.serial !== service.serial
+        )
+          this.#noteService(locator, { by: this.#by, at: startedAt }, service.name);
+        if (destroyedBy === null) this.#ledger.lastingRuns.add(run);
+      }
+    }
+  }
+
+  /** Some facts follow from a single call, however its item has ended. */
+  #readCalls(): void {
+    const { entries } = this.#record;
+    const ids = (...facts: readonly Fact[]): string[] =>
+      facts.flatMap((fact) => this.#linesOf(fact).map(({ id }) => id));
+    const scopes = ['each', 'after-each'] as const;
+    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('encryption-off', 'decryption-off') })) {
+      if (entry.kind !== 'intent') continue;
+      const { step, item } = entry.call;
+      this.#switched.set(step, (this.#switched.get(step) ?? new Set<number | null>()).add(item));
+      if (entry.compared !== undefined)
+        this.#compared.set(item, { ...entry.compared, value: onlyCopy(entry.compared.value) });
+    }
+    const isRemovedFromFile = removalFrom(this.#ledger, this.#record.plan);
+    for (const { entry } of entries({ kinds: ['intent'], scopes, steps: ids('unused') })) {
+      if (entry.kind !== 'intent') continue;
+      const { fingerprint, logPosition, logStart, isFromFile } = entry.stated ?? {};
+      const isRemoved = isFromFile ? isRemovedFromFile : NEVER;
+      this.#stated.set(entry.call.item, { fingerprint: fingerprint ?? undefined, logPosition, logStart, isRemoved });
+    }
+    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
+      if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
+    for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
+      if (entry.kind === 'intent') this.#generating.add(entry.call.item);
+      else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate-request') }))
+      if (entry.kind === 'outcome' && entry.result === 'applied')
+        this.#requested.set(entry.call.item, entry.outputs ?? {});
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: ids('result-in-place') }))
+      if (entry.kind === 'outcome' && entry.outputs) {
+        const { digest, iv, original_digest: originalDigest } = entry.outputs as Partial<Record<string, string>>;
+        this.#committed.set(entry.call.item, { digest, iv, originalDigest });
+      }
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: aliasSteps(this.#record.plan) })) {
+      const { alias } = (entry.kind === 'outcome' && entry.outputs) || {};
+      if (entry.kind === 'outcome' && typeof alias === 'string') this.#aliases.set(entry.call.item, alias);
+    }
+    const certified = new Map<string, number>();
+    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
+      const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
+      for (const { serial } of this.#devicesOf(this.#linesOf('certificate'))) certified.set(`${serial}/${id}`, at);
+    }
+    if (certified.size === 0) return;
+    for (const key of this.#ledger.keys()) {
+      const { serial, id } = key.successor?.locator ?? {};
+      const at = certified.get(`${serial}/${id}`);
+      if (at !== undefined) key.certificate = newer(key.certificate, { by: this.#by, at, isMissing: false });
+    }
+  }
+
+  #noteService(
+    key: Locator | undefined,
+    fact: Dated,
+    name = this.#devicesOf(this.#linesOf('service-material'))[0]?.name,
+  ): void {
+    if (key === undefined) return;
+    const entry = this.#ledger.entryOf(key);
+    entry.service = { ...fact, name: name ?? 'the key service' };
+    // The run has generated the key, so it has seen it.
+    entry.seenAt = Math.max(entry.seenAt, fact.at);
+    this.#ledger.hasServices = true;
+  }
+
+  #addFile(
+    stored: StoredItem,
+    source: Extract<StoredItem['item']['source'], { kind: 'file' }>,
+    ending: Ending,
+    at: number,
+  ): void {
+    const { files } = this.#ledger;
+    const { run, plan } = this.#record;
+    const { row } = source;
+    if (workOf(plan).kind === 'other') return;
+    const today = row && this.#moved?.fileOf(row);
+    const path = today ?? source.path;
+    if (path !== source.path) files.noteMove(source.path, path);
+    const [isCommit, isData] = [this.#has('result-in-place'), this.#has('result') || this.#has('result-in-place')];
+    if (isData && row !== undefined) {
+      const [key, algorithm] = [sharedText(row.values.key ?? ''), sharedText(row.values.algorithm ?? '')];
+      this.#rows[today ? 'moved' : 'other'].push({ key, path, algorithm });
+    }
+    if (isData && ending === 'done') files.noteWriter(path, run);
+    if (isCommit && ending === 'done') files.noteCutOver(path, this.#committed.get(stored.item.index));
+    const isDone = ending === 'done' || ending === 'found';
+    if (isCommit && isDone) files.noteNewRow(path, !this.#record.leftovers?.some(isUnwrittenManifest));
+    if (isData && !isDone && row !== undefined) files.noteUnconverted(path, row.values);
+    const earlier = files.stateOf(path);
+    if (earlier !== undefined && (ending === 'pending' || ending === 'left-out')) return;
+    const before = earlier?.place ?? 'old';
+    const reached: FilePlace = isCommit || (ending === 'found' && before === 'in-place') ? 'in-place' : 'ready';
+    const undone: FilePlace = isCommit ? 'ready' : 'old';
+    const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
+    const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
+    if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
+    files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
+  }
+
+  /** The record beside the file names the key more exactly, but people can delete that record. */
+  #noteResult(path: string, { values, newKey }: FileRow): void {
+    const target = this.#record.plan.devices.find(({ role }) => role === 'target');
+    const from = this.#record.plan.devices.find(({ role }) => role === 'source')?.serial;
+    const name = values.new_key ?? newKey ?? values.key;
+    if (target !== undefined && name !== undefined)
+      this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from });
+  }
+
+  #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {
+    const { serial, class: kind, id, label, uniqueId = null } = locator;
+    if (!isObjectClass(kind) || !this.#has('object-copy') || ending === 'pending' || ending === 'left-out') return;
+    const { objectCopies } = this.#ledger;
+    const name = objectName(serial, { kind, id, label, digest: uniqueId });
+    const copy = { by: this.#by, at, holds: ending === 'done' || ending === 'found' };
+    objectCopies.set(name, newer(objectCopies.get(name), copy));
+  }
+
+  #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {
+    const view = { ...viewOf(record), locator: compactLocator(record.locator) };
+    const entry = this.#sightings.entryOf(view, this.#plannedAt);
+    if (entry === undefined) return;
+    const { plan } = this.#record;
+    const { kind } = workOf(plan);
+    entry.see(view, { by: this.#by, at: this.#plannedAt }, kind === 'retire');
+    const device = plan.devices.find(({ serial }) => serial === record.locator.serial);
+    // Plans of earlier releases have no inventory.
+    if (plan.inventory === undefined && device !== undefined && this.#countsKeys(device))
+      this.#ledger.noteDevice(device, this.#by, this.#isLeaving(device));
+    const item = { entry, stored, record, ending, fact };
+    if (this.#onlyWritesFiles(item)) {
+      this.#addRequest(entry, stored);
+      return;
+    }
+    if (entry.arrivals.length > 0 && hasKeptItsCopy(this.#record, stored)) return;
+    if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
+    addPreparedKey(entry, stored.item);
+    this.#addArrival(item);
+    this.#addFiles(item);
+    this.#addRetirement(item);
+    if (this.#saysHowItEnded(item)) {
+      const state = OUTCOMES[ending];
+      const reason = state === 'done' ? null : (stored.reason ?? stored.error?.message ?? null);
+      entry.end({ by: fact.by, at: fact.at, item: stored.item.key, state, reason });
+    }
+  }
+
+  /** A run that writes a CSR again leaves the successor as it is, even if the run fails or is rolled back. */
+  #onlyWritesFiles({ entry, stored: { item } }: KeyItem): boolean {
+    if (!rewritesRequests(this.#record.plan)) return false;
+    const { state, locator } = entry.successor ?? {};
+    const isOnTarget = this.#by.devices.some(({ serial }) => serial === locator?.serial);
+    return state === 'holds' && isOnTarget && !item.refutes && !this.#generating.has(item.index);
+  }
+
+  #addRequest(entry: KeyEntry, { item }: StoredItem): void {
+    const outputs = this.#requested.get(item.index);
+    if (outputs === undefined) return;
+    entry.hasRequest = true;
+    entry.requestFile = { by: this.#by, path: outputs.request ?? '' };
+    if (outputs.content?.der !== undefined) entry.request = outputs.content.der;
+  }
+
+  /** False if the run never reached the key or left it out, and its result would hide the result of an earlier run. */
+  #saysHowItEnded({ entry, ending }: KeyItem): boolean {
+    const { kind } = workOf(this.#record.plan);
+    if (kind === 'other') return false;
+    if (ending === 'done' || ending === 'found' || ending === 'failed') return true;
+    const hasFailed = entry.outcomes.some(({ state }) => state === 'failed');
+    const isBringing = kind === 'move' || kind === 'replace' || kind === 'pack' || kind === 'package';
+    if (ending === 'rolled-back') return isBringing || hasFailed;
+    return isBringing && !hasFailed && (ending === 'left-out' || entry.outcomes.length === 0);
+  }
+
+  #addArrival(item: KeyItem): void {
+    const kind = ARRIVALS.find((each) => this.#has(each));
+    if (kind === undefined) return;
+    const { entry, stored, record, ending, fact } = item;
+    const receivers = this.#devicesOf(ARRIVALS.flatMap((each) => this.#linesOf(each)));
+    const arrival = addArrival(this.#ledger, item, {
+      kind,
+      targets: receivers.filter(({ serial }) => serial !== record.locator.serial),
+      serviceLines: this.#linesOf('service-copy'),
+      run: this.#record,
+      plannedAt: this.#plannedAt,
+      mayHaveGenerated: this.#generating.has(stored.item.index),
+      alias: this.#aliases.get(stored.item.index),
+    });
+    if (arrival !== 'successor') return;
+    this.#addRequest(entry, stored);
+    if (ending === 'done' && this.#has('certificate-request'))
+      entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
+  }
+
+  /** Adds the facts about files that hold the key: packages, folders, and the receipts and trials for them. */
+  #addFiles({ entry, stored, record, ending, fact }: KeyItem): void {
+    const isDone = ending === 'done' || ending === 'found';
+    if (isDone && this.#has('package')) entry.packaged = fact;
+    if (isDone && this.#has('receipt')) entry.receipt = fact;
+    if (isDone && this.#has('trial')) entry.trial = fact;
+    if (ending === 'failed' && this.#has('trial')) entry.trial = undefined;
+    // The receipt that an earlier run has read is no longer there, or does not count for this key.
+    if (ending === 'left-out' && this.#has('receipt') && entry.receipt !== undefined && entry.receipt.at <= fact.at)
+      entry.receipt = undefined;
+    const [folder] = this.#devicesOf(this.#linesOf('packed'));
+    if (folder === undefined) return;
+    if (ending === 'rolled-back' || stored.wasMigrated) entry.lose([folder], fact.at, 'deleted');
+    if (!isDone) return;
+    if (
+      ending === 'done' &&
+      entry.receipt !== undefined &&
+      entry.receipt.at < fact.at &&
+      !this.#ledger.folders.get(folder.serial)?.isBackup
+    )
+      entry.receipt = undefined;
+    const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
+    if (ending === 'found' && earlier !== undefined) return;
+    const locator = compactLocator({ ...record.locator, serial: folder.serial, uniqueId: undefined });
+    const packing: Arrival = {
+      ...fact,
+      kind: 'copy',
+      locator,
+      source: locator.fingerprint,
+      isCompared: false,
+      state: 'holds',
+    };
+    entry.pack(packing);
+  }
+
+  #addRetirement(item: KeyItem): void {
+    const { entry, stored, ending, fact } = item;
+    const { plan } = this.#record;
+    const { index, gate, trust, isTrustOpen = false } = stored.item;
+    const isDone = ending === 'done' || ending === 'found';
+    const destroyedAt = this.#destroyed.get(index);
+    if (destroyedAt !== undefined) {
+      entry.destroyed = { by: fact.by, at: destroyedAt };
+      this.#ledger.folders.noteDestroyed(entry.locator, this.#record.run);
+      this.#ledger.lastingRuns.add(this.#record.run);
+    }
+    if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
+      entry.statement = newer(entry.statement, {
+        by: fact.by,
+        at: fact.at,
+        text: isDone ? this.#statement : null,
+        migration: plan.typedInputs?.includes('elsewhere') ? undefined : migrationOf(plan),
+      });
+    if ((trust !== undefined || isTrustOpen) && (isDone || destroyedAt !== undefined))
+      entry.trust = newer(entry.trust, { by: fact.by, at: fact.at, isOpen: isTrustOpen, statement: trust });
+    // The gate accepts a successor only with its certificate.
+    if (gate === 'proven' && entry.certificate?.isMissing)
+      entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
+    const fingerprint = this.#compared.get(index);
+    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
+    if (this.#stated.has(index)) this.#addUnused(item);
+    else this.#addSwitches(item);
+    this.#addPairProof(item);
+  }
+
+  #addPairProof({ entry, stored, record, ending, fact }: KeyItem): void {
+    const isFirstStep = this.#has('encryption-off');
+    if (record.class !== 'private' || !(isFirstStep || this.#has('decryption-off'))) return;
+    // A key that has passed the gate of the run has given its proof, even if the device then refuses to switch it off.
+    const hasPassed =
+      ending === 'done' || ending === 'found' || (ending === 'failed' && this.#compared.has(stored.item.index));
+    if (hasPassed && stored.item.gate === 'proven') addProofOfStep(entry, record, { by: fact.by, at: this.#plannedAt });
+    // After the rollback of step 2, a key that has signed its proof still cannot sign.
+    const isUsable = isFirstStep ? record.attributes.sign === true : !entry.everUses.includes('sign');
+    if (ending === 'rolled-back' && isUsable && provingUses(record).length > 0) endPairProof(entry, fact);
+  }
+
+  #addUnused({ entry, stored, ending, fact }: KeyItem): void {
+    const { index, unused: text } = stored.item;
+    const stated = this.#stated.get(index);
+    if (stated === undefined || text === undefined || (ending !== 'done' && ending !== 'rolled-back')) return;
+    const state = { isWithdrawn: ending === 'rolled-back', isOver: this.#record.isOver };
+    entry.unused = newer(entry.unused, { ...fact, ...stated, ...state, text: sharedText(text) });
+    const { logPosition, logStart } = stated;
+    if (logPosition !== undefined)
+      this.#ledger.noteLoggedStatement(entry.locator.serial, { text, logPosition, logStart });
+  }
+
+  /** In a playbook with other steps, an item can finish although a condition has left out this one. */
+  #lacksSwitch(fact: Fact, { item }: StoredItem): boolean {
+    const lines = this.#linesOf(fact);
+    const hasOthers = this.#record.plan.each.some((line) => !lines.includes(line));
+    return hasOthers && !lines.some(({ id }) => this.#switched.get(id)?.has(item.index));
+  }
+
+  #addSwitches({ entry, stored, ending, fact }: KeyItem): void {
+    const isDone = ending === 'done' || ending === 'found';
+    for (const [name, field] of Object.entries(SWITCHES)) {
+      if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
+      if (ending !== 'found' && this.#lacksSwitch(name as Fact, stored)) continue;
+      const at = stored.at ?? fact.at;
+      // An earlier run knows since when the uses are off, unless a record shows that they were on again meanwhile.
+      if (ending === 'found' && isOff(entry[field])) {
+        const found = { by: fact.by, at, state: 'found', isOver: this.#record.isOver } as const;
+        if (field === 'decryption') entry.foundOff = [...(entry.foundOff ?? []), found];
+        continue;
+      }
+      // Step 2 finds nothing to do for a key that only signs. After a rollback of step 1, that key is in use again.
+      if (ending === 'found' && entry.encryption?.state === 'restored' && entry.encryption.at > at) continue;
+      const state: SwitchOff['state'] = ending === 'done' ? 'off' : ending === 'found' ? 'found' : 'restored';
+      entry[field] = newer(entry[field], { by: fact.by, at, state, isOver: this.#record.isOver });
+    }
+  }
+}
+
+const OUTCOMES: Readonly<Record<Ending, Outcome['state']>> = {
+  done: 'done',
+  found: 'done',
+  failed: 'failed',
+  'left-out': 'left-out',
+  'rolled-back': 'open',
+  pending: 'open',
+};

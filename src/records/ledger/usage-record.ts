@@ -1,0 +1,129 @@
+/**
+ * Keeps what the audit log of an old device has shown about the use of its keys. Such a log is short, and keyferry's
+ * own calls overwrite it. So from step 2 of the retirement on, every command reads the log directly after its login.
+ *
+ * Each reading has a position, which is greater than that of all earlier readings. Step 2 records the position of its
+ * own reading in the journal, and only what later readings show counts.
+ */
+
+import { dirname } from 'node:path';
+import type { LoggedUse, LogMark, LogsUse } from '../../device/abilities.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { withLock } from '../../primitives/storage/lock.ts';
+import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
+import type { LoggedStatement } from './facts.ts';
+import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
+import { versionsOf } from './shared-folder.ts';
+
+const FORMAT = STATE_RECORDS.usage.version;
+const WHAT = 'The record of the audit log';
+const LOCK_WAIT_MS = 60_000;
+
+/** A position is the time of a reading in milliseconds since the epoch, unless the clock has been set back. */
+interface Positioned {
+  readonly position: number;
+}
+
+export interface RecordedUse extends LoggedUse, Positioned {
+  /** Set once the gate has reported the use: the statements that existed then, and that do not answer it. */
+  readonly outdated?: readonly string[];
+}
+
+export interface UsageRecord extends Positioned {
+  readonly serial: string;
+  /** The position of the first reading. */
+  readonly start: number;
+  /** The newest entry that a reading has seen. */
+  readonly last: LogMark | null;
+  /** The newest reading which has found that entries are missing. */
+  readonly gap: Positioned | null;
+  /** The newest reading which has found that the log is off or cannot be read. */
+  readonly limit: (Positioned & { readonly text: string }) | null;
+  /** The newest use of each key by another login. */
+  readonly uses: readonly RecordedUse[];
+}
+
+/** Reads the log of the device, and returns the record once the reading is on disk. `reported` updates a use. */
+export async function recordUsage(home: string, device: LogsUse, reported?: RecordedUse): Promise<UsageRecord> {
+  const serial = await device.serialOfLog();
+  const path = ledgerPath(home, 'usage', serial);
+  await createLedgerFolder(dirname(path), WHAT);
+  const lock = {
+    path: ledgerPath(home, 'usage-lock', serial),
+    waitMs: LOCK_WAIT_MS,
+    purpose: 'the record of an audit log',
+  };
+  return await withLock(lock, async () => {
+    const earlier = merged(await Promise.all((await versionsOf(home, path)).map(readUsage)));
+    const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);
+    const position = Math.max(Date.now(), (earlier?.position ?? 0) + 1);
+    const known = (earlier?.uses ?? []).map((use) =>
+      use.handle === reported?.handle && use.position === reported.position ? reported : use,
+    );
+    const all = [...known, ...uses.map((use) => ({ ...use, position }))];
+    const record: UsageRecord = {
+      serial,
+      position,
+      start: earlier?.start ?? position,
+      last,
+      gap: hasGap ? { position } : (earlier?.gap ?? null),
+      limit: limit === null ? (earlier?.limit ?? null) : { position, text: limit },
+      uses: [...new Map(all.map((use) => [use.handle, use])).values()],
+    };
+    await writeLines(path, WHAT, { format: FORMAT, ...record }, []);
+    return record;
+  });
+}
+
+const byPosition = (one: Positioned, other: Positioned): number => one.position - other.position;
+
+/** Continues the record that has begun first, from its newest reading, with all that any computer has seen. */
+function merged(records: readonly UsageRecord[]): UsageRecord | undefined {
+  const start = Math.min(...records.map((record) => record.start));
+  const continued = records.filter((record) => record.start === start).sort(byPosition);
+  const newest = continued.at(-1);
+  if (newest === undefined) return records[0];
+  const gaps = continued.flatMap(({ gap }) => gap ?? []).sort(byPosition);
+  const limits = records.flatMap(({ limit }) => limit ?? []).sort(byPosition);
+  // The last use of each key counts. Of two equal uses, that must be the one which the gate has reported.
+  const reported = ({ outdated }: RecordedUse): number => outdated?.length ?? -1;
+  const uses = records.flatMap((record) => record.uses).sort((a, b) => byPosition(a, b) || reported(a) - reported(b));
+  const position = Math.max(...records.map((record) => record.position));
+  return { ...newest, position, gap: gaps.at(-1) ?? null, limit: limits.at(-1) ?? null, uses };
+}
+
+async function readUsage(path: string): Promise<UsageRecord> {
+  const damaged = (how: string): KeyferryError =>
+    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
+      hint: 'This file had what an audit log has shown. Delete it, roll back step 2 of the retirement, and take that step again.',
+    });
+  for await (const head of valuesIn(path, damaged)) {
+    const { format, ...record } = head as UsageRecord & { readonly format?: unknown };
+    if (typeof format === 'number' && format > FORMAT) throw newerRecord(path);
+    if (format === FORMAT && typeof record.position === 'number' && Array.isArray(record.uses)) return record;
+  }
+  throw damaged('it is not the record of an audit log');
+}
+
+/** Returns the uses since the first of these statements. */
+export function usesSinceStep2(
+  { uses, start }: UsageRecord,
+  steps: readonly LoggedStatement[],
+): readonly RecordedUse[] {
+  // The positions of a record that has begun again say nothing about an earlier step, because clocks can be wrong.
+  const isBefore = ({ logPosition = 0, logStart = start }: LoggedStatement, use: RecordedUse): boolean =>
+    logStart !== start || logPosition < use.position;
+  return uses.filter((use) => steps.some((step) => isBefore(step, use)));
+}
+
+/** Says what the log cannot show for the time since the reading with the position `since`. */
+export function doubtsAbout(device: string, record: UsageRecord, since: number): readonly string[] {
+  const { position, start, gap, limit } = record;
+  const hasGap = start > since || (gap !== null && gap.position > since);
+  const opening = limit?.position === position ? 'The' : 'An earlier reading since step 2 says: the';
+  return [
+    ...(limit !== null && limit.position >= since ? [`${opening} audit log of ${device} ${limit.text}.`] : []),
+    ...(hasGap ? [`The audit log of ${device} has a gap since step 2, so keyferry has not seen all its entries.`] : []),
+    `Silence in the audit log of ${device} proves nothing, and an application that has keyferry's own login cannot be told apart from keyferry.`,
+  ];
+}

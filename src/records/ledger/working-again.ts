@@ -1,0 +1,27 @@
+/** Records that retired keys were seen with a use, where neither a check nor the plan in a journal shows that. */
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { type KeyRecord, shownName, usesIn } from '../../primitives/keys/key-record.ts';
+import { isOff, type KeyView, viewOf } from './entry.ts';
+import type { Ledger } from './ledger.ts';
+import type { Sighting } from './project.ts';
+import { writeRecord } from './records.ts';
+
+export const worksAgain = (key: KeyRecord | KeyView, ledger: Ledger): boolean =>
+  isOff(ledger.find(key)?.decryption) && ('attributes' in key ? usesIn(key.attributes) : key.uses).length > 0;
+
+export function workingAgainNote(device: string, keys: readonly (KeyRecord | KeyView)[]): string {
+  const which = `${quantity(keys.length, 'retired key')} (${firstNames(keys.map(shownName), 3)})`;
+  return `Somebody has switched on ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
+}
+
+/** The record is a refusal. It names no other device, so it denies no copy. */
+export async function recordWorking(
+  home: string,
+  { device: { name, adapter, serial }, keys, at }: Sighting,
+): Promise<void> {
+  const device = { name, adapter, serial };
+  const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false }));
+  const head = { kind: 'refusal', at, device, others: [], salt: '', isComplete: false, total: lines.length } as const;
+  await writeRecord(home, head, lines, JSON.stringify(keys[0]?.locator));
+}

@@ -1,0 +1,165 @@
+/** A list of keys narrows a playbook to these keys, and can give them new names. */
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import type { Versioned } from '../../primitives/keys/key-name.ts';
+import { type KeyRecord, keyKind, type Locator, type NewName } from '../../primitives/keys/key-record.ts';
+import { type KmsKeyName, readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
+import { KMS_USAGES, type KmsUsage, readKmsUsage } from '../../primitives/keys/kms-usage.ts';
+import { whyNoStatement } from '../../primitives/keys/statement.ts';
+
+/** The part of a row that stays with the key in its plan and its report. */
+export interface Listing {
+  readonly newName?: NewName | undefined;
+  readonly wave?: string | undefined;
+  /** The cells of the columns that keyferry does not know, such as the owner, by their titles. */
+  readonly columns?: Readonly<Record<string, string>> | undefined;
+  /** The place of the row, if it has a `kms-usage` or `kms-key`, for messages. No plan file stores it. */
+  readonly place?: string | undefined;
+}
+
+/** A key or another object, as a row can name it. */
+export interface NamedObject extends Pick<Locator, 'id' | 'label'>, Versioned {
+  readonly class: string;
+}
+
+type KnownKey = Versioned & Pick<KeyRecord, 'locator'> & Partial<Pick<KeyRecord, 'bits' | 'algorithm'>>;
+
+/** `kind` is for example `aes-256`. The list under `leave` compares it. */
+interface WithKind {
+  readonly kind?: string;
+}
+
+export function namedKey(key: KnownKey & WithKind): Locator & Versioned & WithKind {
+  const { locator, versionOf, versions, bits, algorithm } = key;
+  const kind = bits === undefined ? key.kind : keyKind({ type: locator.type, bits, algorithm });
+  const named = kind ? { kind, ...locator } : locator;
+  return versionOf === undefined && versions === undefined ? named : { ...named, versionOf, versions };
+}
+
+/** A key must match every field that its row has. */
+export interface KeyRow extends Listing {
+  /** For example `keys.csv:12`. */
+  readonly place: string;
+  /** A label, or an id in hex. Only lists without a heading have it. */
+  readonly name?: string | undefined;
+  readonly label?: string | undefined;
+  /** In lower-case hex. */
+  readonly id?: string | undefined;
+  readonly class?: string | undefined;
+}
+
+export type KeyList =
+  | {
+      readonly file: string;
+      /** Set if the operator has named the sheet of a workbook. */
+      readonly sheet?: string | undefined;
+      readonly rows: readonly KeyRow[];
+      readonly wave?: string | undefined;
+      /** Set if the file is not Unicode, so that its letters outside ASCII are a guess. */
+      readonly isGuessed?: true;
+      /** Warnings about the file, for example about hidden rows. */
+      readonly notes?: readonly string[];
+    }
+  /**
+   * Keys that were found on the device a moment ago, by their `locatorName`. Some may be gone. A playbook over a
+   * manifest takes the files of these keys.
+   */
+  | {
+      readonly found: ReadonlyMap<string, Listing>;
+      /** If true, a private key does not take its public key along if that cannot be switched off. */
+      readonly skipsFixedHalves?: boolean;
+    };
+
+/** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
+export const statementOf = (listing: Listing = {}): string | undefined =>
+  statementUnder(listing, 'elsewhere', (title) => title.toLowerCase() === 'elsewhere');
+
+/** A column `trust` is the user's own. */
+export const isTrustColumn = (title: string): boolean => /^trust[\s_-]?statement$/i.test(title);
+
+export const trustStatementOf = (listing: Listing): string | undefined =>
+  statementUnder(listing, 'trust', isTrustColumn);
+
+export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]?successor$/i.test(title);
+
+/** Returns the label or id of the key on the new device that an application has generated in the place of this one. */
+export const namedSuccessorIn = ({ columns = {} }: Listing = {}): string | undefined =>
+  Object.entries(columns).find(([title]) => isSuccessorColumn(title))?.[1];
+
+export const isHashColumn = (title: string): boolean => /^hmac[\s_-]*hash$/i.test(title);
+
+export const listedHashIn = ({ columns }: Listing): string | undefined =>
+  columns && readHash(Object.entries(columns).find(([title]) => isHashColumn(title))?.[1]);
+
+export const USAGE_COLUMN = 'kms-usage';
+
+export const isUsageColumn = (title: string): boolean => /^kms[\s_-]*usage$/i.test(title);
+
+export const resemblesUsageColumn = (title: string): boolean =>
+  /^(aws[\s_-]*)?kms[\s_-]*(key[\s_-]*)?usages?$/i.test(title);
+
+/** Returns null if the cell names a usage. */
+export function usageMistake(cell: string): { readonly problem: string; readonly hint: string } | null {
+  if (readKmsUsage(cell) !== undefined) return null;
+  const hint = `write one of these, or empty the cell: ${KMS_USAGES.join(', ')}`;
+  return { problem: `AWS KMS has no usage ${cell}`, hint };
+}
+
+export const listedUsageIn = ({ columns }: Listing): KmsUsage | undefined =>
+  columns && readKmsUsage(Object.entries(columns).find(([title]) => isUsageColumn(title))?.[1]);
+
+export const PREPARED_COLUMN = 'kms-key';
+
+export const isPreparedColumn = (title: string): boolean => /^kms[\s_-]*key$/i.test(title);
+
+export const resemblesPreparedColumn = (title: string): boolean =>
+  /^(aws[\s_-]*)?kms[\s_-]*(keys?|(key[\s_-]*)?(id|arn|alias))$/i.test(title);
+
+/** Returns the cell that names the prepared key in AWS KMS. */
+export const preparedCellIn = ({ columns }: Listing): string | undefined =>
+  columns && Object.entries(columns).find(([title]) => isPreparedColumn(title))?.[1];
+
+export const preparedNameIn = (listing: Listing): KmsKeyName | undefined =>
+  readKmsKeyName(preparedCellIn(listing) ?? '');
+
+/** Returns a function that gets the cells of that column from top to bottom, and answers like `usageMistake`. */
+export function preparedCellChecker(): (cell: { text: string; line: number }) => ReturnType<typeof usageMistake> {
+  const lines = new Map<string, number>();
+  return ({ text, line }) => {
+    const { name } = readKmsKeyName(text) ?? {};
+    if (name === undefined)
+      return {
+        problem: `${text} is no name of a KMS key`,
+        hint: 'write its id, its ARN or alias/NAME, or empty the cell',
+      };
+    if (lines.has(name))
+      return {
+        problem: `row ${lines.get(name)} names the KMS key ${name} too`,
+        hint: 'prepare one KMS key for each key',
+      };
+    lines.set(name, line);
+    return null;
+  };
+}
+
+function statementUnder(
+  { columns = {} }: Listing,
+  subject: string,
+  isMeant: (title: string) => boolean,
+): string | undefined {
+  const [, text] = Object.entries(columns).find(([title]) => isMeant(title)) ?? [];
+  return text !== undefined && whyNoStatement(text, subject) === null ? text : undefined;
+}
+
+/** Returns undefined if the key keeps its name. */
+export function newNameInWords({ newName }: Listing): string | undefined {
+  if (newName === undefined) return undefined;
+  const { label, id } = newName;
+  return `becomes ${[label === undefined ? '' : `"${label}"`, id === undefined ? '' : `id ${id}`].filter(Boolean).join(' with ')}`;
+}
+
+/** The fields that plans and reports add for a key from a list. */
+export const listingJson = ({ newName, wave, columns }: Listing): Listing => ({ newName, wave, columns });
+
+/** True if the names of these waves differ only in a number, which gives their order. */
+export const areNumbered = (waves: readonly string[]): boolean =>
+  new Set(waves.map((wave) => wave.toLowerCase().replaceAll(/\d+/g, '0'))).size === 1;
