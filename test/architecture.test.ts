@@ -18,6 +18,7 @@ import {
   checkPackageHomes,
   checkProcessUse,
   checkVendorNames,
+  FOLDERS,
   findCycles,
   formatFindings,
   unusedExceptions,
@@ -63,6 +64,13 @@ describe('the architecture', () => {
     expect([...files.keys()]).toEqual(
       expect.arrayContaining(['src/process.ts', 'src/device/adapter.ts', 'src/records/journal/journal.ts']),
     );
+  });
+
+  test('the picture in docs/architecture.md has the folders of src, in the order of their imports', () => {
+    const folders = readdirSync(join(ROOT, 'src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    expect(folders.map(({ name }) => name).sort()).toEqual(FOLDERS.toSorted());
+    const page = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
+    expect(page.match(/(?<=^[├└]── )[a-z]+/gm)).toEqual(FOLDERS);
   });
 
   test('imports go one way', () => {

@@ -12,7 +12,7 @@ import { MigrationFixture, simulated, trusting } from '../support/migration/migr
 
 /** Adapters and the gate write the sentences of some causes themselves. */
 const SENTENCES: Readonly<Record<string, readonly string[]>> = {
-  'plan-model/causes.js': [
+  'records/plans/causes.js': [
     ...Object.values(DATA_REASONS),
     ...Object.values(SKIP_REASONS),
     HELD.reason,

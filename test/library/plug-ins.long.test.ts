@@ -30,12 +30,7 @@ function aFixture(code = SOURCE, { hasOwnCopy = false } = {}) {
   const keyferry = join(fixture.dir, 'node_modules/keyferry');
   mkdirSync(join(fixture.dir, 'node_modules/vault-adapter'), { recursive: true, mode: 0o755 });
   if (hasOwnCopy)
-    for (const part of [
-      'package.json',
-      'dist/adapter.js',
-      ...['device', 'errors', 'keys', 'schema', 'encoding', 'formats', 'storage'].map((each) => `dist/${each}`),
-      'dist/primitives/lists-by-key.js',
-    ])
+    for (const part of ['package.json', 'dist/adapter.js', 'dist/device', 'dist/primitives'])
       cpSync(join(REPOSITORY, part), join(keyferry, part), { recursive: true });
   else symlinkSync(REPOSITORY, keyferry);
   const install = (version: string) =>

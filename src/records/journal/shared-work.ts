@@ -1,4 +1,7 @@
-/** How several machines work on one run. The implementation for a database is `SharedRun` in src/records/journal/postgres. */
+/**
+ * How several machines work on one run. The implementation for a database is `SharedRun` in
+ * src/records/journal/postgres.
+ */
 import type { ItemRange } from './journal.ts';
 
 /** A process that works on a run. */

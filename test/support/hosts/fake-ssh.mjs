@@ -1,12 +1,12 @@
 #!/usr/bin/env node
 /**
  * Stands for ssh in tests. It runs the command on this computer, with the environment of a login on another host.
- * FAKE_SSH names a folder: `home` in it is the home directory there, and `log` gets the arguments and the environment of
- * each call. A destination "refused" ends like ssh with an unknown host. With FAKE_SSH_FREEZE=N, nothing arrives there
- * from the Nth call of `unwrap-key` on, until the file `thaw` exists, as if the network held it back. The file `frozen`
- * then has the process id of the remote side. With FAKE_SSH_DIE=N, this process is killed soon after that call. With
- * FAKE_SSH_SILENT=N, the network is silent from that call on, and this program gives up like ssh, only sooner. New
- * connections then fail too.
+ * FAKE_SSH names a folder: `home` in it is the home directory there, and `log` gets the arguments and the environment
+ * of each call. A destination "refused" ends like ssh with an unknown host. With FAKE_SSH_FREEZE=N, nothing arrives
+ * there from the Nth call of `unwrap-key` on, until the file `thaw` exists, as if the network held it back. The file
+ * `frozen` then has the process id of the remote side. With FAKE_SSH_DIE=N, this process is killed soon after that
+ * call. With FAKE_SSH_SILENT=N, the network is silent from that call on, and this program gives up like ssh, only
+ * sooner. New connections then fail too.
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';

@@ -23,13 +23,13 @@ interface Layer {
 
 const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
 
-const BELOW_SESSION = [
+const BELOW_OPERATIONS = [
   ...[
     'workflows',
     'report',
-    'standing',
+    'status',
     'plan',
-    'plan-model',
+    'plans',
     'gate',
     'ledger',
     'journal',
@@ -46,7 +46,7 @@ const RECORDED = [
   'plan',
   'gate',
   'ledger',
-  'plan-model',
+  'plans',
   'playbook',
   'journal',
   'journal-port',
@@ -56,6 +56,12 @@ const RECORDED = [
 
 /** What devices and their simulators handle beside keys. Those above get it through the port. */
 const DEVICE_DATA = ['certificates', 'encrypted-data'];
+
+/** The folders of src, from the top to the bottom. Each imports only those below it. */
+export const FOLDERS = [
+  ...['cli', 'library', 'testing', 'operations', 'workflows', 'plan', 'gate', 'records', 'playbook'],
+  ...['simulators', 'adapters', 'device', 'primitives'],
+];
 
 /** Folders inside a folder that are layers of their own. */
 const ROOMS: Readonly<Record<string, string>> = {
@@ -68,6 +74,21 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/primitives/formats/certificates/': 'certificates',
   'src/primitives/formats/encrypted-data/': 'encrypted-data',
   'src/primitives/formats/cloud-packages/': 'cloud-packages',
+  'src/operations/migration/': 'migration',
+  'src/operations/report/': 'report',
+  'src/operations/rehearsal/': 'rehearsal',
+  'src/operations/status/': 'status',
+  'src/plan/runbook/': 'runbook',
+  'src/records/ledger/': 'ledger',
+  'src/records/approvals/': 'approvals',
+  'src/records/journal/': 'journal',
+  'src/records/plans/': 'plans',
+  'src/device/proof/': 'proof',
+  'src/primitives/keys/': 'keys',
+  'src/primitives/storage/': 'storage',
+  'src/primitives/schema/': 'schema',
+  'src/primitives/encoding/': 'encoding',
+  'src/primitives/errors/': 'errors',
 };
 const ROOM_LAYERS = ['kit', 'hosting'];
 
@@ -82,19 +103,19 @@ const BESIDE_ENTRY = ['src/device/kit/proxy.ts', 'src/device/quota-waits.ts'];
 /** A layer may always import itself. `adapter` means the own folder of one device. */
 const LAYERS: Readonly<Record<string, Layer>> = {
   main: {
-    may: ['cli', 'session', ...BASE],
+    may: ['cli', 'operations', ...BASE],
     reason: 'main hands the process (argv, environment, streams) to the commands and does no work of its own',
   },
   cli: {
-    may: ['migration', 'testing', 'rehearsal', 'session', 'simulators', 'runbook', ...BELOW_SESSION],
+    may: ['migration', 'testing', 'rehearsal', 'operations', 'simulators', 'runbook', ...BELOW_OPERATIONS],
     reason: 'commands see devices through the adapter port and the registry, so that a new adapter changes no command',
   },
   migration: {
-    may: ['session', ...BELOW_SESSION],
+    may: ['operations', ...BELOW_OPERATIONS],
     reason: 'a migration is a loop over surveys, runs and checks, for the command line and the library alike',
   },
   library: {
-    may: ['migration', 'session', ...BELOW_SESSION],
+    may: ['migration', 'operations', ...BELOW_OPERATIONS],
     reason: 'the library prints nothing and owns no process, so it may not know the command line',
   },
   testing: {
@@ -102,15 +123,15 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the conformance suite must fit adapters that it has never seen, so it knows devices by the port alone',
   },
   rehearsal: {
-    may: ['session', 'simulators', 'encrypted-data', ...BELOW_SESSION],
+    may: ['operations', 'simulators', 'encrypted-data', ...BELOW_OPERATIONS],
     reason: 'a rehearsal is built and tried without a terminal, and only returns what it has found',
   },
-  session: {
-    may: ['kit', ...BELOW_SESSION],
+  operations: {
+    may: ['kit', ...BELOW_OPERATIONS],
     reason: 'devices are opened and runs are started for any caller, so nothing here knows the command line',
   },
   approvals: {
-    may: ['journal-port', 'plan-model', 'playbook', ...BASE],
+    may: ['journal-port', 'plans', 'playbook', ...BASE],
     reason: 'who agreed is settled without a run or a device, so that others can check it too',
   },
   workflows: {
@@ -121,7 +142,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
       'plan',
       'gate',
       'ledger',
-      'plan-model',
+      'plans',
       'playbook',
       'journal-port',
       'adapter-port',
@@ -130,18 +151,18 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the engine knows devices and the journal as ports only, so that it runs over fakes and over other stores',
   },
   plan: {
-    may: ['built-in', 'proof', 'gate', 'ledger', 'plan-model', 'journal-port', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'gate', 'ledger', 'plans', 'journal-port', 'playbook', 'adapter-port', ...BASE],
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
   },
   gate: {
-    may: ['ledger', 'encrypted-data', 'built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    may: ['ledger', 'encrypted-data', 'built-in', 'proof', 'plans', 'journal-port', 'adapter-port', ...BASE],
     reason: 'the gate judges by the ledger and the devices, so that plans, runs and checks get the same answer',
   },
   ledger: {
-    may: ['built-in', 'proof', 'plan-model', 'journal-port', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'plans', 'journal-port', 'adapter-port', ...BASE],
     reason: 'plans, runs and reports all ask the ledger, so it may know none of them',
   },
-  'plan-model': {
+  plans: {
     may: ['built-in', 'playbook', 'adapter-port', ...BASE],
     reason: 'the journal and the report read it too, so it may not pull in the planner',
   },
@@ -150,10 +171,10 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'a playbook is checked before any device is open, from declarations alone',
   },
   report: {
-    may: ['standing', ...RECORDED],
+    may: ['status', ...RECORDED],
     reason: 'a report is made from what was recorded, never from a live engine or device',
   },
-  standing: {
+  status: {
     may: RECORDED,
     reason: 'every screen and page asks where a migration stands, so the answer may know none of them',
   },
@@ -163,16 +184,16 @@ const LAYERS: Readonly<Record<string, Layer>> = {
       'a simulator speaks the codecs and constants of the real device, and knows nothing of the engine that drives it',
   },
   runbook: {
-    may: ['built-in', 'plan', 'plan-model', 'playbook', 'adapter-port', ...BASE],
+    may: ['built-in', 'plan', 'plans', 'playbook', 'adapter-port', ...BASE],
     reason:
       'a runbook is text made from a plan: what people type into a tool is data of the adapters, and no device is open',
   },
   'journal-port': {
-    may: ['plan-model', 'adapter-port', ...BASE],
+    may: ['plans', 'adapter-port', ...BASE],
     reason: 'the journal port is what the engine sees, so no store may leak into it',
   },
   journal: {
-    may: ['journal-port', 'plan-model', 'adapter-port', ...BASE],
+    may: ['journal-port', 'plans', 'adapter-port', ...BASE],
     reason: 'a journal stores entries and knows nothing of how they come about',
   },
   'adapter-port': {
@@ -385,9 +406,10 @@ function layerProblem(path: string, layer: string, target: string): string | nul
     return 'a lower part of the engine declares an interface for what it needs, and knows no part above it';
   if (layer === other) return null;
   const rule = LAYERS[layer];
-  return rule?.may.includes(other) === true
-    ? null
-    : `${layer} may not import ${other}, because ${rule?.reason ?? 'it is no layer'}`;
+  if (rule?.may.includes(other) !== true)
+    return `${layer} may not import ${other}, because ${rule?.reason ?? 'it is no layer'}`;
+  const [own = -1, imported = -1] = [path, target].map((each) => FOLDERS.indexOf(each.split('/')[1] ?? ''));
+  return imported !== -1 && imported < own ? 'a folder imports only the folders below it' : null;
 }
 
 /** The parts of src/workflows, from the bottom to the top. */
@@ -504,8 +526,9 @@ const VENDOR_FREE = [
   'src/workflows/',
   'src/plan/',
   'src/cli/',
-  'src/plan/runbook/',
-  'src/operations/',
+  'src/operations/devices/',
+  'src/operations/project/',
+  'src/operations/runs/',
   'src/operations/migration/survey/',
   'src/operations/migration/check/',
   'src/operations/rehearsal/',

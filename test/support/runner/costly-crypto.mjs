@@ -37,8 +37,8 @@ function numberOf(count, isText) {
 }
 
 /**
- * Keys from `generateKeyPairSync` can make Node.js 20 hang (src/primitives/keys/new-key-pair.ts), so tests get copies of them.
- * This hides nothing in keyferry, because the linter forbids that function in `src`.
+ * Keys from `generateKeyPairSync` can make Node.js 20 hang (src/primitives/keys/new-key-pair.ts), so tests get copies
+ * of them. This hides nothing in keyferry, because the linter forbids that function in `src`.
  */
 function returningCopies(generate) {
   const encodings = { private: { format: 'der', type: 'pkcs8' }, public: { format: 'der', type: 'spki' } };

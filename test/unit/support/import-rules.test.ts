@@ -28,7 +28,7 @@ describe('layers', () => {
     ['src/device/kit/find-keys.ts', 'kit'],
     ['src/primitives/storage/lock.ts', 'storage'],
     ['src/simulators/state-file.ts', 'simulators'],
-    ['src/records/plans/model.ts', 'plan-model'],
+    ['src/records/plans/model.ts', 'plans'],
     ['src/plan/planner.ts', 'plan'],
     ['src/records/journal/sqlite/journal-writer.ts', 'journal'],
     ['src/elsewhere/thing.ts', null],
@@ -42,17 +42,17 @@ describe('layers', () => {
     const tree = files({
       'src/main.ts': "import { run } from './cli/run.ts';",
       'src/cli/run.ts':
-        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../session/project/registry.ts';\nimport '../errors/codes.ts';",
+        "import { a } from '../workflows/run.ts';\nimport { ADAPTERS } from '../operations/project/registry.ts';\nimport '../primitives/errors/codes.ts';",
       'src/workflows/run.ts':
-        "import type { Journal } from '../journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
+        "import type { Journal } from '../records/journal/journal.ts';\nimport type { Device } from '../device/adapter.ts';",
       'src/operations/project/registry.ts':
         "import { one } from '../../adapters/one/adapter.ts';\nimport { two } from '../../adapters/luna-classic/adapter.ts';",
       'src/adapters/one/adapter.ts':
         "import { done } from '../../device/kit/action.ts';\nimport { own } from './own.ts';",
-      'src/adapters/one/own.ts': "import { withLock } from '../../storage/lock.ts';",
+      'src/adapters/one/own.ts': "import { withLock } from '../../primitives/storage/lock.ts';",
       'src/adapters/luna-classic/adapter.ts': "import { open } from '../pkcs11/open.ts';",
       'src/adapters/pkcs11/open.ts':
-        "export * from '../../device/adapter.ts';\nimport '../../device/kit/action.ts';\nimport '../../storage/refused-pins.ts';",
+        "export * from '../../device/adapter.ts';\nimport '../../device/kit/action.ts';\nimport '../../primitives/storage/refused-pins.ts';",
       'src/device/kit/action.ts': "import type { Device } from '../adapter.ts';",
       'src/primitives/storage/lock.ts': '',
       'src/primitives/storage/refused-pins.ts': "import '../errors/codes.ts';",
@@ -81,7 +81,7 @@ describe('layers', () => {
     [
       'the engine into a store',
       'src/workflows/run.ts',
-      '../journal/sqlite/sqlite-journal.ts',
+      '../records/journal/sqlite/sqlite-journal.ts',
       'src/records/journal/sqlite/sqlite-journal.ts',
       'workflows may not import journal',
     ],
@@ -95,7 +95,7 @@ describe('layers', () => {
     [
       'the engine into the registry',
       'src/workflows/run.ts',
-      '../session/project/registry.ts',
+      '../operations/project/registry.ts',
       'src/operations/project/registry.ts',
       'workflows may not import adapter-registry',
     ],
@@ -158,7 +158,7 @@ describe('layers', () => {
     [
       'storage into an adapter',
       'src/primitives/storage/refused-pins.ts',
-      '../adapters/one/profile.ts',
+      '../../adapters/one/profile.ts',
       'src/adapters/one/profile.ts',
       'storage may not import adapter',
     ],

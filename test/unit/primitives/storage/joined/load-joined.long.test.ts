@@ -26,7 +26,7 @@ test('each joined module has the exports of its single file', async () => {
 });
 
 test('an adapter that loads the single modules writes to the trace of the command', async () => {
-  const joined = await importJoined<{ trace(fields: object): void }>(new URL('storage/trace.js', DIST));
+  const joined = await importJoined<{ trace(fields: object): void }>(new URL('primitives/storage/trace.js', DIST));
   const lines: string[] = [];
   startTrace((line) => lines.push(line));
   joined.trace({ device: 'vault' });
