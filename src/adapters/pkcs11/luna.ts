@@ -9,7 +9,7 @@ export const isLuna = ({ adapter, model = '' }: { readonly adapter?: string; rea
  * Management".
  */
 export const outsideKeysWarning = (name: string): string =>
-  `keyferry cannot see keys that applications keep outside the partition of ${name}, as SKS or SIM blobs. They are lost with the partition, so ask the owner of each application before you give it up.`;
+  `keyferry cannot see keys that applications keep outside the partition of ${name}, as SKS or SIM blobs. They are lost with it, so ask the owner of each application first.`;
 
 /** A Crypto User logs in with another user type (ThalesGroup/luna-samples, Crypto_User_Login.c). */
 export const LUNA_ROLE_ADVICE =

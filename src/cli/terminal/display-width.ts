@@ -75,9 +75,10 @@ const printedWidth = (text: string): number => displayWidth(text.replace(COLOUR,
 
 /**
  * A command at the end of a sentence, as in `Start one with: keyferry run PLAYBOOK`, or a line with a command that an
- * officer types into cloudhsm-cli.
+ * officer types into cloudhsm-cli. A note that begins with `keyferry has` is a sentence about keyferry, and no command.
  */
-const COMMAND = /(?<=: )(?:keyferry|openssl) .+$|^(?:keyferry console|login|quorum|user|key)(?: [\w-]+){0,2} --\w.*$/;
+const COMMAND =
+  /(?<=: )(?:keyferry|openssl) (?!(?:ha[sd]|is|was|does|did|can|cannot|could|will|must) ).+$|^(?:keyferry console|login|quorum|user|key)(?: [\w-]+){0,2} --\w.*$/;
 
 /** A line of YAML at the end of a sentence, as in `write this under inputs in migration.yaml: extractable: true`. */
 const SETTING = /(?<=^|: )[a-z_-]+: (?:true|false|"[^"]*"|\{[^{}]*\})$/;

@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { displayWidth, escapeControls, laidOut, truncate } from '../../../../src/cli/terminal/display-width.ts';
+import {
+  displayWidth,
+  escapeControls,
+  laidOut,
+  truncate,
+  wrapLines,
+} from '../../../../src/cli/terminal/display-width.ts';
 
 describe('displayWidth', () => {
   test.each([
@@ -72,4 +78,9 @@ describe('escapeControls', () => {
   test('does not change letters of any script', () => {
     expect(escapeControls('Schlüssel 密钥 مفتاح 🔑')).toBe('Schlüssel 密钥 مفتاح 🔑');
   });
+});
+
+test('a note about keyferry is folded like any other sentence, and a command is not', () => {
+  expect(wrapLines('Note: keyferry cannot see these keys.', 22)).toEqual(['Note: keyferry cannot', 'see these keys.']);
+  expect(wrapLines('Next: keyferry resume latest', 22)).toEqual(['Next:', 'keyferry resume latest']);
 });
