@@ -3,7 +3,7 @@
  * right stream.
  */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type CliResult, lastJson, MAIN, startCli } from '../support/cli/built-cli.ts';
@@ -255,13 +255,12 @@ describe('keys --json', () => {
 });
 
 test('verify loads the adapters of its devices, and no others', async () => {
-  const folder = join(bench.dir, 'coverage');
-  const { code } = await startCli(['verify'], { cwd: bench.dir, env: { NODE_V8_COVERAGE: folder } }).result;
+  const log = join(bench.dir, 'modules.log');
+  const recorder = new URL('../support/repository/record-modules.mjs', import.meta.url);
+  const env = { LOADED_MODULES: log, NODE_OPTIONS: `--import=${recorder}` };
+  const { code } = await startCli(['verify'], { cwd: bench.dir, env }).result;
   expect(code).toBe(0);
-  const loaded = readdirSync(folder)
-    .map((name) => readFileSync(join(folder, name), 'utf8'))
-    .join();
-  const adapters = [...loaded.matchAll(/dist\/adapters\/([^/"]+)\/adapter\.js"/g)].map(([, name]) => name);
+  const adapters = readFileSync(log, 'utf8').match(/(?<=#adapters\/)[^/]+(?=\/adapter\.js$)/gm);
   // The simulated devices use the neutral profile of the adapter for any PKCS#11 device.
   expect([...new Set(adapters)].sort()).toEqual(['cloudhsm', 'luna-classic', 'pkcs11']);
 });
