@@ -8,6 +8,8 @@ export default defineConfig({
   test: {
     include: ['test/*.test.ts'],
     env: existsSync(IN_MEMORY) ? { TMPDIR: IN_MEMORY } : {},
+    // keyferry is a link to the repository, whose compiled files Vitest would otherwise transform.
+    server: { deps: { external: [/\/dist\//] } },
     // Each file loads SoftHSM into a process of its own.
     pool: 'forks',
     // The three files with a server often wait for it, so they run side by side even on two cores.

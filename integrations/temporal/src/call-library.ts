@@ -63,12 +63,12 @@ async function retire(session: Session, file: string, step: Step, { log, ...opti
   const { standing, waitingTimeEnds } = result;
   if (standing === undefined || outcome.kind === 'attention') return outcome;
 
-  const { inUse, decryptOnly, switchedOff, stillNeeded } = standing;
-  if (step === 3 && isAhead(waitingTimeEnds) && inUse + decryptOnly + stillNeeded === 0)
+  const { stillNeeded } = standing;
+  if (step === 3 && isAhead(waitingTimeEnds) && keysWithout(2, standing) + stillNeeded === 0)
     return { kind: 'too-early', waitingTimeEnds };
   if (outcome.kind !== 'finished') return outcome;
   if (stillNeeded > 0) return { kind: 'waiting', waitingFor: ['migration'] };
-  const behind = [inUse, decryptOnly, switchedOff].slice(0, step).reduce((sum, count) => sum + count);
+  const behind = keysWithout(step, standing);
   if (behind === 0) return { kind: 'finished', waitingTimeEnds };
   log(`Step ${step} has ended, but the old device still has keys without it: ${behind}.`);
   return attention('not-proven');
@@ -79,9 +79,17 @@ async function look(session: Session, file: string, { log, ...options }: CallCon
   for (const { text } of waitingFor) log(text);
   if (standing === undefined) return attention('not-proven');
   if (standing.stillNeeded > 0) return { kind: 'waiting', waitingFor: ['migration'] };
-  if (standing.inUse > 0) return { kind: 'step-due', step: 1 };
-  if (standing.decryptOnly > 0) return { kind: 'step-due', step: 2 };
+  if (keysWithout(1, standing) > 0) return { kind: 'step-due', step: 1 };
+  if (keysWithout(2, standing) > 0) return { kind: 'step-due', step: 2 };
   return isAhead(waitingTimeEnds) ? { kind: 'too-early', waitingTimeEnds } : { kind: 'step-due', step: 3 };
+}
+
+/** Counts the keys that have yet to pass `step`. Keys that cannot be switched off begin with step 2. */
+function keysWithout(step: Step, standing: NonNullable<MigrationDocument['standing']>): number {
+  const { inUse, decryptOnly, switchedOff, working = 0, statedUnused } = standing;
+  // Without `without-switch-off`, there is no `statedUnused`, and no step touches the keys in `working`.
+  const due = [inUse, decryptOnly + (statedUnused === undefined ? 0 : working), switchedOff + (statedUnused ?? 0)];
+  return due.slice(0, step).reduce((sum, count) => sum + count);
 }
 
 const isAhead = (time: string | undefined): time is string => time !== undefined && Date.parse(time) > Date.now();
