@@ -4,6 +4,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Caller } from '../caller.ts';
 import { namedDevice, type OpenDevice, type OpenedDevices, openDevices } from './open-devices.ts';
+import { refuseSwappedDevices } from './swapped-devices.ts';
 
 export interface EscrowRequest {
   /** The open devices whose keys are about to go. */
@@ -43,6 +44,12 @@ export async function withEscrows(
     }
     const device = all.flatMap(({ devices }) => [...devices.values()]).find(({ settings }) => settings.name === name);
     if (device !== undefined) escrows.push(device);
+  }
+  try {
+    for (const device of old) refuseSwappedDevices(ledger, device, [...opened.devices.values(), ...escrows]);
+  } catch (error) {
+    await close();
+    throw error;
   }
   return { devices: opened.devices, escrows, close };
 }

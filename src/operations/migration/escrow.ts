@@ -1,15 +1,17 @@
 /** The stage `escrow` gives a second device an exportable copy of each key, before the key moves. */
 import { isKind } from '../../device/adapter.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
 import { deviceOpener, namedDevice, openDevices } from '../devices/open-devices.ts';
+import { refuseSwappedDevices } from '../devices/swapped-devices.ts';
 import { readDevices } from '../project/read-devices.ts';
 import { playbookOf } from './playbook-changes.ts';
 import type { Stage } from './stage.ts';
 import type { Work } from './work.ts';
 
 /** Two names can stand for one token, and the new device must not get the exportable copies by mistake. */
-export async function requireEscrowDevice({ caller, migration, options }: Work): Promise<void> {
+export async function requireEscrowDevice({ caller, migration, options }: Work, ledger: Ledger): Promise<void> {
   const { from, to, escrow } = migration;
   if (escrow === undefined) return;
   const refuse = (problem: string): KeyferryError =>
@@ -25,6 +27,8 @@ export async function requireEscrowDevice({ caller, migration, options }: Work):
   const serialOf = (name: string): string | undefined => devices.get(name)?.description.serial;
   const same = [from, to].find((name) => serialOf(name) === serialOf(escrow));
   if (same !== undefined) throw refuse(`it shows the same serial number as ${same}`);
+  const old = devices.get(from);
+  if (old !== undefined) refuseSwappedDevices(ledger, old, [...devices.values()]);
 }
 
 export async function escrowStage(work: Work, device: string, keyList: KeyList): Promise<Stage> {

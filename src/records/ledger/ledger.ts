@@ -67,6 +67,13 @@ export interface CheckSummary extends Dated {
   readonly grounds?: Grounds | undefined;
 }
 
+/** The devices between which a run of a migration has copied keys, with the names that they had then. */
+export interface Transfer {
+  readonly migration: string;
+  readonly from: NamedDevice;
+  readonly to: NamedDevice;
+}
+
 export type FoundRename = Omit<Rename, 'at'>;
 
 /** The records of the other computers that share a database with this one. other-computers.ts implements it. */
@@ -92,6 +99,8 @@ export class Ledger {
   readonly folders = new Folders();
   readonly files = new ListedFiles();
   readonly devices = new Map<string, ReadDevice>();
+  /** The newest transfer of each migration between two devices, in either direction. */
+  readonly transfers = new Map<string, Transfer>();
   /** Maps `objectName` to the entry. */
   readonly objects = new Map<string, ObjectEntry>();
   /** How the newest run that copied an object has ended for it, by the same names. */
@@ -335,6 +344,12 @@ export class Ledger {
 
   noteUse(serial: string, migration: string): void {
     this.#deviceUsers.set(serial, (this.#deviceUsers.get(serial) ?? new Set<string | null>()).add(migration));
+  }
+
+  /** Runs must be added from the oldest to the newest. */
+  noteTransfer(transfer: Transfer): void {
+    const { migration, from, to } = transfer;
+    this.transfers.set(JSON.stringify([migration, ...[from.serial, to.serial].sort()]), transfer);
   }
 
   isUsedBy(serial: string, { name }: CurrentMigration): boolean {

@@ -189,6 +189,7 @@ class RunFacts {
     ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));
     ledger.knownAt = Math.max(ledger.knownAt, record.startedAt);
     if (LASTING.some((fact) => this.#has(fact))) ledger.lastingRuns.add(run);
+    if (migration !== undefined && !record.isRollback) this.#addTransfers(migration);
     this.#addFolders();
     this.#addResultsOfPrepare();
     this.#readCalls();
@@ -260,6 +261,13 @@ class RunFacts {
     );
     if (kind === 'try' || isBackup || kind === 'other') return false;
     return kind !== 'destroy' || this.#ledger.devices.get(serial)?.isLeaving === true;
+  }
+
+  #addTransfers(migration: string): void {
+    const { devices, inventory } = this.#record.plan;
+    const from = devices.find(({ serial }) => serial === inventory?.serial);
+    if (from === undefined) return;
+    for (const to of this.#devicesOf(this.#linesOf('copy'))) this.#ledger.noteTransfer({ migration, from, to });
   }
 
   #addFolders(): void {
