@@ -46,7 +46,22 @@ export function bindDevices({ playbook, file, overrides }: BindRequest): Map<str
   // A role without a device of its name can take one with any name.
   const choice = missing.filter((name) => roles.includes(name)).map((role) => ` --device ${role}=NAME`);
   const hint = `Choose devices of the devices file with${choice.join('')}, or rename them there.`;
-  throw new KeyferryError('device-unknown', `${capitalised(text)}.`, choice.length === 0 ? {} : { hint });
+  throw new KeyferryError('device-unknown', `${capitalised(text)}.`, {
+    hint: choice.length === 0 ? renamedHint(roles, overrides, missing) : hint,
+  });
+}
+
+/** A run knows its devices by the names that they had in its plan, and `migrate` and `retire` refuse `--device`. */
+function renamedHint(
+  roles: readonly string[],
+  overrides: BindRequest['overrides'],
+  missing: readonly string[],
+): string | undefined {
+  const options = roles
+    .filter((role) => missing.includes(overrides[role] ?? role))
+    .map((role) => `--device ${role}=NAME`);
+  if (options.length === 0) return undefined;
+  return `Add the device to the devices file. If you have renamed it, give it its former name, or pass ${options.join(' ')} to run, resume or verify.`;
 }
 
 const inBrackets = (hint: string | undefined): string => (hint === undefined ? '' : ` (${hint})`);

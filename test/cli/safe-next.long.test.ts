@@ -1,5 +1,5 @@
 /** The screens of a migration suggest only what can help, and its evidence has the times of the events. */
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import type { OpenWorkDocument } from '../../src/operations/report/documents.ts';
@@ -50,6 +50,58 @@ test('migrate refuses one token under two names, and a migration in the place of
   await fixture.fill('app-', 1);
   expect(JSON.stringify(await fixture.migrate(2, '--dry-run'))).toContain('are the same device');
   expect(JSON.stringify(await fixture.migrate(2, 'migration.yaml'))).toContain('--migration migration.yaml');
+});
+
+test.each([
+  ['spare', 'escrow: spare'],
+  ['target', ''],
+])('nothing clears or changes a device while source and %s have swapped their addresses', async (other, escrow) => {
+  const names = ['source', 'target', 'spare'];
+  const fixture = new MigrationFixture(names.map((name) => simulated(name, 'pkcs11')).join(''));
+  await fixture.fill('app-', 1);
+  await fixture.fill('fixed-', 1, { isExportable: false });
+  const lines = `${escrow}\ninputs: { wrapping_bits: 2048 }`;
+  fixture.describe(lines);
+  await fixture.migrate(4);
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  const swapped = devices.replace(new RegExp(`(?<=simulated/)(source|${other})`, 'g'), (name) =>
+    name === other ? 'source' : other,
+  );
+  fixture.write('devices.yaml', swapped);
+  for (const command of [['check'], ['migrate', '--yes'], ['retire', '--step', '1', '--yes']]) {
+    const { code, stderr } = await fixture.keyferry(...command);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(`source and ${other} have swapped places`)]);
+  }
+  fixture.write('devices.yaml', devices);
+  expect((await fixture.keyferry('check')).code).toBe(5);
+  fixture.write('devices.yaml', swapped);
+  fixture.write('migration.yaml', `keyferry: 1\nmigration: back\nfrom: source\nto: target\n${lines}\n`);
+  expect((await fixture.keyferry('check')).stderr).not.toContain('swapped');
+});
+
+test('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
+  await fixture.fill('app-', 1);
+  const lines = 'without-switch-off: true\ninputs: { wrapping_bits: 2048, unused: "all have moved, says Anna" }';
+  fixture.describe(lines);
+  await fixture.migrate(0);
+  const before = `${fixture.dir}/source-before`;
+  cpSync(join(fixture.dir, 'simulated/source'), before, { recursive: true });
+  await fixture.fill('late-', 1);
+  await fixture.migrate(0);
+  await fixture.retire(0, 2);
+  expect((await fixture.keyferry('overview')).stdout).toContain('2 old keys still work');
+  // The earlier state of the device lacks the second key.
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write('devices.yaml', devices.replace('  source:', '  yubi:').replace('simulated/source', before));
+  expect((await fixture.keyferry('check')).stderr).toContain('also in migration.yaml');
+  fixture.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: yubi\nto: target\n${lines}\n`);
+  await fixture.keyferry('check');
+  const { stdout } = await fixture.keyferry('overview');
+  expect(stdout).toContain('keyferry check yubi target');
+  expect(stdout).toMatch(/1 old key still works.* 1 old key is no longer listed/);
+  const verified = await fixture.keyferry('verify', '--device', 'source=former');
+  expect(verified.stdout + verified.stderr).toContain('pass --device source=NAME');
 });
 
 test('operator, approvers and auditors read of an unanswered CSR, and a statement keeps its date', async () => {

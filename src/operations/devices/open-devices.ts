@@ -35,7 +35,10 @@ export function namedDevice(
     'device-unknown',
     `The devices file has no device "${name}"; it has: ${names.join(', ') || 'none'}.`,
     {
-      ...(near === undefined ? {} : { hint: `Did you mean ${near}?` }),
+      hint:
+        near === undefined
+          ? 'Use one of these names, also in migration.yaml, or add the device to the devices file.'
+          : `Did you mean ${near}?`,
     },
   );
 }

@@ -28,7 +28,10 @@ export async function importPlugIn(name: string, plugIn: PlugIn): Promise<Adapte
     adapter = (await import(pathToFileURL(entry).href)).adapter;
   } catch (error) {
     const cause = (error instanceof Error ? error.message : String(error)).replace(/\.$/, '');
-    throw notLoaded(name, `failed while ${entry} was loaded: ${cause}`, 'Install it again, or ask its authors.');
+    const hint = cause.includes("Cannot find package 'keyferry'")
+      ? 'Beside the devices file, make node_modules/keyferry a link to the installation; see docs/7-automate/adapters.md.'
+      : 'Install it again, or ask its authors.';
+    throw notLoaded(name, `failed while ${entry} was loaded: ${cause}`, hint);
   }
   if (typeof adapter?.api !== 'number')
     throw notLoaded(name, `is not in ${entry}`, 'Export the result of defineAdapter under the name adapter.');

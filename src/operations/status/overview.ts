@@ -89,7 +89,7 @@ export function overviewOf(runs: KnownRuns): Overview {
     assurances: assurancesOf(places, runs.ledger),
     sentence:
       [
-        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
+        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, runs.ledger, days, onTheirWay),
         ...fileSentences(runs.ledger),
       ].join(' ') || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
@@ -106,6 +106,7 @@ export function overviewOf(runs: KnownRuns): Overview {
 
 function keySentences(
   facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
+  ledger: Ledger,
   days: number | undefined,
   onTheirWay: number,
 ): readonly string[] {
@@ -116,7 +117,8 @@ function keySentences(
   const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
   const halfRetired = existing.filter((entry) => stepsInForce(entry) === 1 && !entry.isStatedUnused).length;
-  const stated = existing.filter(({ isStatedUnused }) => isStatedUnused).length;
+  const stated = existing.filter(({ isStatedUnused }) => isStatedUnused);
+  const unseen = stated.filter(({ locator, seenAt }) => seenAt < (ledger.devices.get(locator.serial)?.listed?.at ?? 0));
   const unused = existing.filter((entry) => stepsInForce(entry) === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
@@ -150,9 +152,14 @@ function keySentences(
       `# old keys are unused (step 2 of 3)${waiting('their')}.`,
     ),
     ...sentence(
-      stated,
+      stated.length - unseen.length,
       `# old key still works, but is stated to be unused (step 2 of 3)${waiting('its')}.`,
       `# old keys still work, but are stated to be unused (step 2 of 3)${waiting('their')}.`,
+    ),
+    ...sentence(
+      unseen.length,
+      '# old key is no longer listed by its device, although no run has destroyed it.',
+      '# old keys are no longer listed by their device, although no run has destroyed them.',
     ),
     ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
   ];
@@ -177,8 +184,10 @@ function absenceIn({ run, plan: { inventory, inputs, devices } }: RunRecord): re
 function knowledgeOf(ledger: Ledger): readonly string[] {
   const checks = ledger.oldDevices
     .filter(({ isLeaving }) => isLeaving)
-    .flatMap(({ device, by }) => {
-      const check = ledger.checks.get(device.serial);
+    .flatMap(({ device: firstSeen, by }) => {
+      const check = ledger.checks.get(firstSeen.serial);
+      // The devices file may have renamed the device since its first run.
+      const device = check?.device ?? by.devices.find(({ serial }) => serial === firstSeen.serial) ?? firstSeen;
       const command = checkOf(device, (check?.by ?? by).devices);
       const only = `Only a check says whether ${device.name} can go${command === null ? '.' : `: keyferry ${command}`}`;
       if (check === undefined) return [only];
