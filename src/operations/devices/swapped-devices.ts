@@ -1,6 +1,6 @@
 /**
  * Notices that two names of the devices file have swapped their devices, as after a mistake with ports or slots. The
- * receiver has the same keys, so it would pass for a restored old device, and would be cleared in place of the real one.
+ * receiver has the same keys, so it would pass for a restored old device, and be cleared in place of the real one.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
