@@ -27,12 +27,14 @@ import { GateContext, type GateOptions } from './context.ts';
 import { describedCopies } from './copy/describe.ts';
 import { valueIn } from './copy/description.ts';
 import { findSubstitute, type SubstituteSearch } from './find-substitute.ts';
+import { allLabelsOn } from './label-lists.ts';
 import { otherOwnerOf } from './name-owner.ts';
 import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
 import { whyNoNewSuccessor } from './new-successor.ts';
 import { OldKey } from './old-key.ts';
 import type { Question } from './questions.ts';
 import {
+  canShareName,
   foreignIdWithLabel,
   foreignPublicKey,
   hasForeignNamesake,
@@ -103,6 +105,13 @@ export class Gate {
   /** Returns what a receipt says about a copy. `packed` is its key in the folder of the handover. */
   async examine(packed: Locator, copy: KeyRef): Promise<ExaminedCopy> {
     return await (await import('./examine-copy.ts')).examineCopy(this.#context, packed, copy);
+  }
+
+  /** True if a token has a key with this class, label and id. */
+  async isNameInUse(name: Locator): Promise<boolean> {
+    const index = this.#context.indexes.get(name.serial);
+    if (index === undefined || !canShareName(index.bound, name)) return false;
+    return (await allLabelsOn(index)).idsOf(name).has(name.id);
   }
 
   hasForeignNamesake(question: NameQuestion): Promise<boolean> {

@@ -17,6 +17,8 @@ import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 type Arguments = Readonly<Record<string, unknown>>;
 type Findings = readonly Finding[];
 
+type NameContext = Pick<PreviewContext, 'gate' | 'migration' | 'playbook' | 'devices' | 'warnings'>;
+
 interface Previewed {
   readonly drafts: readonly Draft[];
   readonly calls: readonly Arguments[];
@@ -24,7 +26,7 @@ interface Previewed {
 }
 
 /** Returns undefined for an escrow device and a folder, because no application searches there. */
-function servingDevice(step: Step, context: PreviewContext): BoundDevice | undefined {
+function servingDevice(step: Step, context: NameContext): BoundDevice | undefined {
   const holder = context.devices.get(step.target);
   return holder === undefined || carriesKeys(holder.device) || isEscrow(context) ? undefined : holder;
 }
@@ -74,9 +76,9 @@ const TAKEN_LABEL_WARNING =
 /** Reports a key from elsewhere that has the name which the copy or successor will get. */
 export async function takenNameFindings(
   step: Step,
-  draft: Draft,
+  draft: Pick<Draft, 'record' | 'there' | 'scope'>,
   { args, findings }: { readonly args: Arguments; readonly findings: Findings },
-  context: PreviewContext,
+  context: NameContext,
 ): Promise<Findings> {
   const { gate, migration, playbook, devices } = context;
   const [fact, { record }] = [factOf(step, playbook), draft];
@@ -127,7 +129,7 @@ async function rivalOf(gate: Gate, { old, name, args: { like }, isSuccessor }: A
 }
 
 /** Returns undefined if only the run will know the name. */
-function arrivingName({ like, label, id }: Arguments, { description }: BoundDevice): Locator | undefined {
+export function arrivingName({ like, label, id }: Arguments, { description }: BoundDevice): Locator | undefined {
   if (!isKeyRef(like) || (label !== undefined && typeof label !== 'string')) return undefined;
   const { locator } = renamed(like);
   return {

@@ -22,6 +22,7 @@ import { explainsMissingSource, omitPassedReadings } from '../step/passed-readin
 import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { leaveOutWork, Sequence } from '../step/step-runner.ts';
+import { whyNameIsTaken } from '../step/taken-name.ts';
 import type { RunContext } from './run-context.ts';
 
 const STATES: Readonly<Record<SequenceOutcome, ItemState>> = {
@@ -105,12 +106,19 @@ function possibleFileSteps(playbook: Playbook, { values }: SequenceContext): rea
   return fileStepsOf(playbook, (step) => whyItemIsLeftOut([step], playbook, values) !== null).map(({ id }) => id);
 }
 
-/** Treats an item that its migration no longer wants as a cancel would. Returns null if the item is to be finished. */
+/**
+ * Treats an item as a cancel would, if its migration no longer wants it, or another key has taken its name. Returns
+ * null if the item is to be finished.
+ */
 async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<ItemEnd | null> {
   const migration = await run.options.currentMigration?.();
-  const why = migration === undefined ? null : whyNotMigrated(run, item, migration);
-  if (why === null) return null;
+  if (migration === undefined) return null;
+  const edit = whyNotMigrated(run, item, migration);
+  // In a retry, the key with the name can be a faulty copy of this run, which the steps report.
+  if (edit === null && (!run.isResumed || run.isHelper || run.generation > 1)) return null;
   const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
+  const why = edit ?? (await whyNameIsTaken(run, item, { prepared, earlierCalls }));
+  if (why === null) return null;
   const end = earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
   if (end === 'arrived') {
     run.observer.notice(`${itemName(item)} had arrived before the edit, so the run finishes it, although ${why}`);
