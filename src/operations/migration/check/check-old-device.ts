@@ -119,6 +119,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       blocked: options.blocked,
       onProgress: display.show,
     }).finally(display.stop);
+    if (migration !== undefined) refuseEmptyStandIn(own, ledger.formerSerials(old, others), ledger);
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
     // This check would replace the record that it does not understand, or a check that has understood it.
     if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
@@ -137,6 +138,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
         notes: [
           ...report.notes,
           ...(leave?.notes ?? []),
+          ...(isBlank(checked) ? ledger.formerSerials(old, others).map((serial) => otherSerial(checked, serial)) : []),
           ...workingAgainNotes(checked, ledger),
           ...wayBackNotes(checked, ledger),
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
@@ -153,6 +155,31 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   } finally {
     await opened.close();
   }
+}
+
+const isBlank = ({ head }: CheckedDevice): boolean => head.total === 0 && head.hasRemains !== true;
+
+const otherSerial = ({ head: { device } }: CheckedDevice, former: string): string =>
+  `${device.name} shows no object, and has the serial number ${device.serial}. Earlier, this name stood for the device ${former}.`;
+
+/**
+ * A changed slot or label can lead to an empty token, which would "go" in the name of the real one. A restored HSM has
+ * another serial number too, but it has the keys.
+ */
+function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly string[], ledger: Ledger): void {
+  const hasKeys = (serial: string): boolean =>
+    [...ledger.keys()].some(
+      ({ locator, destroyed }) => locator.serial === serial && ledger.isCounted(locator) && destroyed === undefined,
+    );
+  const isNeeded = (serial: string): boolean => (ledger.checks.get(serial)?.open ?? 0) > 0 && hasKeys(serial);
+  const needed = isBlank(checked) ? formerSerials.find(isNeeded) : undefined;
+  if (needed === undefined) return;
+  const { name } = checked.head.device;
+  const message = `${otherSerial(checked, needed)} That device was still needed at its last check, so this check gives no verdict.`;
+  throw new KeyferryError('usage', message, {
+    device: name,
+    hint: `Correct the token or slot of ${name} in the devices file. If you mean the empty device, give it another name.`,
+  });
 }
 
 function trustNotes(file: string, { head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
