@@ -3,17 +3,19 @@
  * arrived with a later run.
  */
 
+import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { Exposures } from '../status/exposures.ts';
 import { isOtherSuccessor } from '../status/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
 import { SuccessorFiles } from '../status/successor-files.ts';
+import { type Checks, checkedPlace } from './checked-places.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { itemJson, jsonListLines, summaryJson } from './json.ts';
 import { type LatestItem, LatestItems } from './latest-items.ts';
 import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
-import { copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
+import { checksIn, copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
@@ -23,7 +25,11 @@ export class AllRuns {
   readonly records: RunRecord[] = [];
   /** Messages about runs whose journals cannot be read. */
   readonly unreadable: string[] = [];
+  /** Set this before the page is written. */
+  checks: Checks = new Map();
   readonly #mapped = new Map<string, MappedKey>();
+  /** The rows of keys that have also arrived on another device with the same name. */
+  readonly #rivals = new Map<string, MappedKey[]>();
   readonly #isMapping: boolean;
   #rolledBackAt = 0;
 
@@ -50,6 +56,12 @@ export class AllRuns {
 
   /** Call this after all runs are added. */
   async addPresentNames(home: string): Promise<void> {
+    const checks = await checksIn(home);
+    for (const [identity, rivals] of this.#rivals) {
+      const checked = checkedPlace([...rivals, ...[this.#mapped.get(identity) ?? []].flat()], checks);
+      if (checked !== undefined) this.#mapped.set(identity, checked);
+    }
+
     const renames = await renamesIn(home);
     if (renames.all.length > 0)
       for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
@@ -71,8 +83,10 @@ export class AllRuns {
       const identity = identityOf(key);
       const earlier = this.#mapped.get(identity);
       // The run that brought the key there knows its alias and its CSR. A later run that only found it does not.
-      if (earlier === undefined || !key.isFound || isOtherSuccessor(key.arrival, earlier.arrival))
-        this.#mapped.set(identity, key);
+      if (earlier !== undefined && key.isFound && !isOtherSuccessor(key.arrival, earlier.arrival)) continue;
+      if (earlier !== undefined && earlier.arrival.locator.serial !== key.arrival.locator.serial)
+        addTo(this.#rivals, identity, earlier);
+      this.#mapped.set(identity, key);
     }
   }
 

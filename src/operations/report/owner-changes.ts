@@ -8,6 +8,7 @@ import { arrivalOf, type SameKey } from '../status/key-arrival.ts';
 import type { Overview } from '../status/overview.ts';
 import type { SuccessorFiles } from '../status/successor-files.ts';
 import type { AllRuns } from './all-runs.ts';
+import { type Checks, checkedPlace, type Place } from './checked-places.ts';
 import { keyLocation } from './key-location.ts';
 import type { LatestItem } from './latest-items.ts';
 import { html, type Markup } from './markup.ts';
@@ -20,14 +21,14 @@ export const SHOWN_CHANGES = 200;
 const SAME_KEY_WORDS: Readonly<Record<SameKey, string>> = { no: 'no, a new key', unproven: 'not proven', yes: 'yes' };
 const MAPPING = html`<code>keyferry report --all --format mapping</code>`;
 
-interface Change {
+interface Change extends Place {
   readonly item: LatestItem;
   readonly isReplaced: boolean;
 }
 
 /** Returns null if no run has moved or replaced a key. */
-export function ownerChanges({ latest, successorFiles }: AllRuns, overview: Overview): Markup | null {
-  const changes = changesIn(latest.all, overview);
+export function ownerChanges({ latest, successorFiles, checks }: AllRuns, overview: Overview): Markup | null {
+  const changes = onCheckedDevices(changesIn(latest.all, overview), checks);
   if (changes.length === 0) return null;
   const owners = [...groupBy(changes, ({ item }) => item.owner)].sort(([a], [b]) => byOwner(a, b));
   const limit = rowsPerOwner(owners.map(([, own]) => own.length));
@@ -51,9 +52,15 @@ function changesIn(items: readonly LatestItem[], { places }: Overview): readonly
     if (source.kind !== 'key' || isEscrow(plan) || !leavesKeys(plan)) continue;
     const arrival = arrivalOf(stored, plan);
     if (arrival === null || unusable.has(locatorName(source.record.locator))) continue;
-    changes.push({ item, isReplaced: arrival.sameKey === 'no' });
+    changes.push({ item, isReplaced: arrival.sameKey === 'no', old: source.record, arrival, at: stored.at ?? 0 });
   }
   return changes;
+}
+
+function onCheckedDevices(changes: readonly Change[], checks: Checks): readonly Change[] {
+  if (new Set(changes.map(({ arrival }) => arrival.locator.serial)).size < 2) return changes;
+  const byKey = groupBy(changes, ({ old, arrival }) => `${locatorName(old.locator)} ${arrival.device?.name}`);
+  return [...byKey.values()].flatMap((places) => checkedPlace(places, checks) ?? places);
 }
 
 /** Keys without an owner come last. */

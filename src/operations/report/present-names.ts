@@ -5,9 +5,10 @@
 import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import { Renames } from '../../primitives/keys/renames.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
-import { readRecord, recordPaths } from '../../records/ledger/records.ts';
+import { type RecordHead, readRecord, recordPaths } from '../../records/ledger/records.ts';
 import { readRenames } from '../../records/ledger/rename-records.ts';
 import type { PlanDevice } from '../../records/plans/model.ts';
+import type { Checks } from './checked-places.ts';
 import { MAPPING_COLUMNS, type MappedKey } from './mapping.ts';
 
 export async function renamesIn(home: string): Promise<Renames> {
@@ -17,6 +18,12 @@ export async function renamesIn(home: string): Promise<Renames> {
   };
   for (const rename of await readRenames(home, rethrow)) renames.add(rename);
   return renames;
+}
+
+export async function checksIn(home: string): Promise<Checks> {
+  const heads: RecordHead[] = [];
+  for (const path of await recordPaths(home, ['check'])) heads.push((await readRecord(path)).head);
+  return new Map(heads.sort((a, b) => a.at - b.at).map((head) => [head.device.serial, head]));
 }
 
 const textOf = (label: string): string => labelText(label) ?? label;

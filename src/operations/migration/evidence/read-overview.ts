@@ -22,6 +22,7 @@ export async function* migrationPageIn(home: string, collected?: AllRuns): Async
   const all = collected ?? new AllRuns();
   const known = await knownRuns(home, collected === undefined ? (record) => all.add(record) : undefined);
   const overview = await overviewOfKnown(home, known);
+  all.checks = known.ledger.checks;
   yield* allRunsPage(all, { overview, verdicts: deviceVerdicts(known), build: runningCode() });
 }
 
