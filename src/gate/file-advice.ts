@@ -1,5 +1,6 @@
 /** Says how to go on when a listed file keeps a key. Nothing in this file decides whether a key may go. */
 
+import { dirname } from 'node:path';
 import { isKind } from '../device/adapter.ts';
 import { undoByHand } from '../device/built-in/file-record.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
@@ -15,7 +16,10 @@ const OFF_THE_LIST = 'take it off the list and run migrate or reencrypt-data aga
 /** Names the list of a file if it is not the one that people would look at. */
 export function otherListOf({ manifest }: ListedFile, current: readonly ManifestRows[]): string {
   if (manifest === null || current.length === 0 || current.some(({ path }) => path === manifest)) return '';
-  return ` (it is listed in ${manifest})`;
+  const folder = dirname(manifest);
+  const isElsewhere = current.every(({ path }) => dirname(path) !== folder);
+  const way = `; migrate no longer reads that list, so name it in the migration again, or move ${folder} away if its files are only outdated copies`;
+  return ` (it is listed in ${manifest})${isElsewhere ? way : ''}`;
 }
 
 export function lateWrite(path: string, original: string): string {

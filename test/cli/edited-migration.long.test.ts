@@ -1,4 +1,6 @@
 /** An unfinished run of `migrate` leaves out the keys that people have taken out of the migration since. */
+import { cpSync, readFileSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
@@ -103,4 +105,87 @@ test('a command for one wave does not continue the signed destruction of another
   expect(await fixture.labels('source')).toEqual(['pay-0001', 'pay-0002']);
   await destroy(0, '2');
   expect(await fixture.labels('source')).toEqual(['pay-0001']);
+});
+
+test.each([
+  ['label and id', 'copy', /pay-0001 stays: .*could not tell the two apart/],
+  ['label', 'copy', /pay-0001 stays: .*already has another key with the label/],
+  ['label', 'successor', /pay-0001 stays: .*already has another key with the label/],
+])('while a run waits, an application takes the %s of a %s', async (name, kind, reason) => {
+  const fixture = await (kind === 'copy' ? signedMove() : signedRun('', { isExportable: false }));
+  const { keys } = await fixture.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
+  const id = name === 'label' ? 'a7' : keys.find(({ label }) => label === 'pay-0001')?.id;
+  const step = `{ do: target.generate-key, with: { type: aes, bits: 256, label: pay-0001, id: "${id}" } }`;
+  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { target: pkcs11 }\nprepare: [${step}]\n`);
+  await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'maker');
+  const { code, stderr } = await fixture.keyferry('migrate', '--yes');
+  expect(await fixture.labels('target')).toEqual(['pay-0001', 'pay-0002']);
+  expect([code, stderr]).toEqual([3, expect.stringMatching(reason)]);
+});
+
+/** Lets two entries of the devices file lead to each other's token. */
+function swapDevices(fixture: MigrationFixture, one: string, other: string): void {
+  const text = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  const swapped = text.replace(
+    new RegExp(`^  (${one}|${other}):`, 'gm'),
+    (_, name) => `  ${name === one ? other : one}:`,
+  );
+  fixture.write('devices.yaml', swapped);
+}
+
+test('an empty token cannot go in the name of an old device that is still needed', async () => {
+  const fixture = await twoKeys('');
+  await fixture.json(5, 'check');
+  swapDevices(fixture, 'source', 'spare');
+  const { code, stderr } = await fixture.keyferry('check');
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/source shows no object.*still needed/s)]);
+});
+
+test('after a migration to a wrong token, owners are sent to the token of the last check', async () => {
+  const fixture = await twoKeys('');
+  // The page also lists the work of each run, with the URIs in quotes.
+  const places = async (format: string): Promise<readonly string[]> =>
+    (await fixture.keyferry('report', '--all', '--format', format)).stdout.match(/(?<!")pkcs11:serial[^,<]*/g) ?? [];
+  await fixture.migrate(0);
+  const right = [await places('mapping'), await places('html')];
+  swapDevices(fixture, 'target', 'spare');
+  await fixture.migrate(0);
+  expect(await places('mapping')).not.toEqual(right[0]);
+  swapDevices(fixture, 'target', 'spare');
+  await fixture.json(0, 'check');
+  expect([await places('mapping'), await places('html')]).toEqual(right);
+});
+
+test('retire says that it takes the copies if from and to are swapped', async () => {
+  const fixture = await twoKeys('');
+  const step = async (...args: string[]) => (await fixture.keyferry('retire', '--step', '1', ...args)).stdout;
+  await fixture.migrate(0);
+  fixture.write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: target\nto: source\n');
+  expect(await step('--yes')).toContain('THIS RETIRES THE COPIES');
+  await fixture.json(0, 'rollback', (await fixture.json<{ run: string }>(0, 'status')).run, '--yes');
+  fixture.describe('');
+  expect(await step('--dry-run')).toMatch(/^(?!.*THE COPIES).*2 keys will stop/s);
+});
+
+test('migrate says how to finish a run whose device was renamed', async () => {
+  const fixture = await signedMove();
+  for (const file of ['devices.yaml', 'migration.yaml'])
+    fixture.write(file, readFileSync(join(fixture.dir, file), 'utf8').replace(/(?<= )source(?=:|$)/m, 'luna'));
+  expect((await fixture.keyferry('migrate', '--yes')).stderr).toMatch(/no device source.*their former names/s);
+});
+
+test('the screens say what to do if the data was copied to another folder', async () => {
+  const fixture = new MigrationFixture();
+  const describe = (folder: string): void =>
+    fixture.describe(`data: ${folder}/files.csv\ninputs: { elsewhere: "nothing, says Anna" }`);
+  await fixture.fill('archive-', 1, { isExportable: false });
+  await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
+  describe('data');
+  await fixture.migrate(4, '--allow-plaintext');
+  cpSync(join(fixture.dir, 'data'), join(fixture.dir, 'mount'), { recursive: true });
+  describe('mount');
+  expect((await fixture.keyferry('rollback', '--dry-run')).stderr).toMatch(/NOT on those of \S*mount/);
+  expect((await fixture.keyferry('migrate', '--yes', '--cut-over')).stdout).toMatch(/move \S*data away/);
+  renameSync(join(fixture.dir, 'data'), join(fixture.dir, 'outdated'));
+  await fixture.json(0, 'check');
 });

@@ -196,7 +196,9 @@ export async function resumeOwnRuns(
       { ...options, migrationInputs, input: secretsOf(work, record.plan) },
       how,
       work.follow,
-    );
+    ).catch((error: unknown) => {
+      throw withWayToFormerNames(error, run);
+    });
     const isClosed = isOutdated && isOver(result.state) && result.leftovers.length + result.counts.needsAttention === 0;
     if (!isClosed) results.push(result);
     if (!isOver(result.state)) break;
@@ -233,4 +235,12 @@ async function withWaitingTime(work: Work, plan: PlanHead): Promise<Readonly<Rec
 function secretsOf(work: Work, plan: PlanHead): Readonly<Record<string, string>> {
   const { inputs = {} } = pinnedDocument(plan) as { readonly inputs?: Readonly<Record<string, { type?: string }>> };
   return Object.fromEntries(Object.entries(givenInputs(work)).filter(([name]) => inputs[name]?.type === 'secret'));
+}
+
+/** A run knows its devices by the names of its plan, and `migrate` and `retire` refuse the option --device. */
+function withWayToFormerNames(error: unknown, run: string): unknown {
+  if (!(error instanceof KeyferryError) || error.code !== 'device-unknown') return error;
+  return new KeyferryError('device-unknown', error.message, {
+    hint: `Give the devices their former names until run ${run} has ended, in the devices file and in the migration. Then repeat this command.`,
+  });
 }

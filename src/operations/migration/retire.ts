@@ -8,6 +8,7 @@ import type { KeyView } from '../../records/ledger/entry.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { hasComeFrom } from '../../records/ledger/way-back.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { type Caller, withDevicePool } from '../caller.ts';
@@ -92,9 +93,10 @@ async function takeStep(
 
   // The plan shares the reading of the check.
   const since = options.dryRun ? undefined : await markClaims(options.home);
-  const { parts, tasks, waitingFor, next, lastWarnings } = await findStep(work, options);
+  const { parts, tasks, waitingFor, next, lastWarnings, direction } = await findStep(work, options);
   if (next === null) return ending(parts, tasks);
-  const warned = (plan: StageDocument): StageDocument => (next.step === 3 ? withNotes(plan, lastWarnings) : plan);
+  const warned = (plan: StageDocument): StageDocument =>
+    withNotes(plan, [...direction, ...(next.step === 3 ? lastWarnings : [])]);
   const stage = await stageOf(work, options, next);
   if (options.dryRun) {
     const plan = warned(stageDocument(stage, await planStage(work, stage)));
@@ -188,6 +190,7 @@ interface FoundStep {
   /** Null if no key is ready for the step. */
   readonly next: NextStep | null;
   readonly lastWarnings: readonly string[];
+  readonly direction: readonly string[];
 }
 
 type CheckedKey = Extract<CheckedObject, { readonly key: KeyView }>;
@@ -237,8 +240,14 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
   const onlyStates = step === 2 && !keys.switchesOffAny(due);
   const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
-  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings };
+  const serials = report.head.others.map((other) => other.serial);
+  const direction = locators.some((key) => hasComeFrom(ledger, key, serials)) ? [wayBackNote(work)] : [];
+  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings, direction };
 }
+
+/** A way back is allowed, but it looks exactly like a slip. */
+const wayBackNote = ({ migration: { from, to, file } }: OpenMigration): string =>
+  `THIS RETIRES THE COPIES that keyferry has brought from ${to} to ${from}. Unless you are returning to ${to}, "from" and "to" are swapped in ${file}.`;
 
 const STEPS: readonly RetirementStep[] = [1, 2, 3];
 

@@ -1,6 +1,6 @@
 /** Finds the files of a recorded run in a project that was moved or copied since. */
 import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { MovedFiles } from '../../device/built-in/moved-files.ts';
 import { templateValue } from '../../plan/steps/preview-arguments.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -25,6 +25,7 @@ export async function findMovedFiles(
   const plan = journal.head().plan as PlanHead;
   const manifest = manifestOf(plan, playbook);
   const files = await movedRows(home, { name: `run ${journal.run}`, plan, manifest, items: itemsIn(journal) });
+  if (manifest !== undefined && files.size === 0) await warnOfOtherList(caller, home, journal, manifest);
   const folders: Moves = new Map();
   for (const [name, path] of Object.entries(plan.inputs)) {
     if (playbook.inputs[name]?.type !== 'path' || typeof path !== 'string' || path === manifest) continue;
@@ -37,6 +38,17 @@ export async function findMovedFiles(
   if (planned === undefined) return undefined;
   await caller.notice(`The project was moved or copied, so run ${journal.run} uses ${today} in place of ${planned}.`);
   return new MovedFiles(files, folders);
+}
+
+/** If both places exist, nothing shows whether the data was copied, or whether the migration has a second list. */
+async function warnOfOtherList(caller: Caller, home: string, journal: Journal, manifest: string): Promise<void> {
+  if ((journal.head().plan as PlanHead).migration === undefined || !existsSync(manifest)) return;
+  const { manifests } = projectOf(home, (await readMigrations(home)).migrations, (await loadFileJob()).files);
+  const other = manifests.find((path) => basename(path) === basename(manifest));
+  if (other === undefined || manifests.includes(manifest)) return;
+  await caller.notice(
+    `Run ${journal.run} works on the files of ${manifest}, and NOT on those of ${other}, which the migration names now. If you have copied your data there, first move the folder ${dirname(manifest)} away.`,
+  );
 }
 
 /** Returns undefined for a path that was outside the project. */

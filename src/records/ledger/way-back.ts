@@ -100,5 +100,16 @@ function hasReturned(copy: KeyEntry | undefined, original: KeyEntry): boolean {
   return arrival?.state === 'holds' && arrival.by.run !== null && copy?.objection === undefined;
 }
 
+/** True if the key came from one of these devices, before anything went the other way. */
+export function hasComeFrom(ledger: Ledger, key: Locator, serials: readonly string[]): boolean {
+  const origin = ledger.originOf(key);
+  if (origin === undefined || !serials.includes(origin.locator.serial)) return false;
+  const runsTo = (entry: KeyEntry | undefined, serial: string): readonly string[] =>
+    entry === undefined ? [] : copyingRuns(entry, [serial]);
+  const back = runsTo(ledger.find({ locator: key }), origin.locator.serial);
+  // The ids of runs sort by their start.
+  return runsTo(origin, key.serial).some((run) => back.every((other) => run < other));
+}
+
 export const returnAdvice = (runs: readonly string[]): string =>
   `An earlier retirement has switched off the keys to which you return. Switch them on again with: ${rollbacksOf(runs)}`;
