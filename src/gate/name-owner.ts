@@ -7,6 +7,7 @@ import { type Locator, labelText, locatorName, renamed } from '../primitives/key
 import { addTo } from '../primitives/lists-by-key.ts';
 import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
+import { outOfService } from '../records/ledger/out-of-service.ts';
 import { namedKey } from '../records/plans/key-list.ts';
 import type { GateContext } from './context.ts';
 import { type CopyDescription, type Name, valueIn } from './copy/description.ts';
@@ -22,6 +23,15 @@ export function chosenName(ledger: Ledger, old: OldKey['record'] | KeyEntry): Pi
 const fits = (name: Name, { label, id }: Pick<Locator, 'label' | 'id'>): boolean =>
   name.label === label && (name.id === undefined || name.id === id);
 
+/**
+ * For a key that the old device no longer shows. A run has no facts about its own work, so a key that is ready for its
+ * destruction counts as destroyed, unless it may have a new name.
+ */
+export function countsAsDestroyed(ledger: Ledger, entry: KeyEntry): boolean {
+  if (entry.destroyed !== undefined) return true;
+  return outOfService(entry) !== undefined && !ledger.renames.doubted.has(locatorName(entry.locator));
+}
+
 /** Returns the other old key for which the copy has got its name, or undefined. */
 export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: Name): Promise<Locator | undefined> {
   const { ledger } = context;
@@ -35,6 +45,10 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   const candidates = recorded.filter((each) => each.entry !== old.entry && fits(name, each.name));
   const unseen = candidates.find(({ entry, isUnseen }) => isUnseen && entry.locator.class === locator.class);
   if (unseen !== undefined) return unseen.entry.locator;
+  for (const { entry } of candidates) {
+    if (entry.locator.class !== locator.class || !countsAsDestroyed(ledger, entry)) continue;
+    if (!(await own.namesakes(entry.locator)).some((key) => fits(entry.locator, key))) return entry.locator;
+  }
 
   const namesake = { ...locator, label: name.label, id: name.id ?? '' };
   for (const wanted of [namesake, ...candidates.map(({ entry }) => entry.locator)])
@@ -55,7 +69,7 @@ interface Candidate {
   readonly isUnseen: boolean;
 }
 
-/** Lists only keys that the old device cannot show under that label: they are destroyed, renamed or get a new one. */
+/** Lists only keys that the old device may not show under that label: they are retired, renamed or get a new one. */
 function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly Candidate[]>> {
   return own.once('entries by chosen label', async () => {
     const candidates = new Map<string, Candidate[]>();
@@ -65,7 +79,8 @@ function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<Readonl
       if (locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
       const isUnseen = entry.destroyed !== undefined || (doubted.size > 0 && doubted.has(locatorName(locator)));
       for (const name of [chosenName(ledger, entry), ...ledger.renames.formerNames(locator)])
-        if (isUnseen || !fits(name, locator)) addTo(candidates, name.label, { entry, name, isUnseen });
+        if (isUnseen || outOfService(entry) !== undefined || !fits(name, locator))
+          addTo(candidates, name.label, { entry, name, isUnseen });
     }
     return candidates;
   });

@@ -126,7 +126,7 @@ export const NEEDS = {
   }),
   name: need({
     title: 'its names',
-    blocks: ['check'],
+    blocks: ['check', 'destroy'],
     warns: [],
     judge: names,
   }),

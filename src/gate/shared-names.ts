@@ -13,6 +13,7 @@ import type { Ledger } from '../records/ledger/ledger.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { allLabelsOn, publicLabelsOn, repeatedLabelsOn } from './label-lists.ts';
+import { countsAsDestroyed } from './name-owner.ts';
 import { hasOwnPublicLabel } from './public-keys.ts';
 
 export interface NameQuestion {
@@ -80,7 +81,8 @@ export async function foreignIdWithLabel(question: NameQuestion, context: GateCo
       if (old.label === name.label && oldIds.has(id)) return true;
       const origin = origins.get(nameInList({ ...name, id }));
       // A key that has given up its label leaves it to its replacement, which applications must then find alone.
-      return origin?.locator.label === old.label && (origin.destroyed !== undefined || oldIds.has(origin.locator.id));
+      if (origin?.locator.label !== old.label) return false;
+      return oldIds.has(origin.locator.id) || countsAsDestroyed(context.ledger, origin);
     };
     return [...ids.keys()].filter((id) => !isFromNamesake(id));
   });

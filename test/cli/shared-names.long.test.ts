@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { stateOf } from '../gate/two-sites.ts';
-import { inHsm } from '../sequences/device-keys.ts';
+import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, STATED, screenOf } from '../support/files/listed-data.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
@@ -87,6 +87,19 @@ test.each([
   await fixture.json(0, 'check', '-i', 'allow_lost=name');
 });
 
+test('step 3 keeps a key whose label is taken while it waits for signatures', async () => {
+  const fixture = threeTokens();
+  await generate(fixture, 'source');
+  fixture.describe(STATED);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await generate(fixture, 'target', 'master', 'a7');
+  expect(await screenOf(fixture, 'retire', '--step', '3', '--yes')).toMatch(/^exit 1.*has the same label/);
+  expect(await fixture.labels('source')).toEqual(['master']);
+});
+
 test('a list cannot give a key the label of another key that moves', async () => {
   const fixture = threeTokens();
   await generate(fixture, 'source');
@@ -167,6 +180,29 @@ test('the second name also moves after the first one is destroyed, and a single 
   await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Anna');
   await fixture.migrate(0);
   expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
+});
+
+test('step 3 keeps a second name whose copy is deleted while it waits, also after the first name has gone', async () => {
+  const fixture = await withSecondName('pkcs11');
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait', '-i', 'elsewhere=none, says Anna');
+  await fixture.sign();
+  await deleteFromHsm(stateOf(fixture, 'target'), 'shop');
+  await fixture.keyferry('retire', '--step', '3', '--yes', '-i', 'elsewhere=none, says Anna');
+  expect(await fixture.labels('source', 'key.class == "private"')).toEqual(['shop']);
+});
+
+test('keys that share a label may go on sharing it with the copy of a key that has gone after step 2', async () => {
+  const fixture = threeTokens();
+  for (const id of ['01', '02']) await generate(fixture, 'source', 'master', id);
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await inHsm(stateOf(fixture, 'source'), async ({ module, session }) => {
+    for (const handle of await module.findObjects(session, template({ ID: Buffer.from('01', 'hex') })))
+      await module.C_DestroyObject(session, handle);
+  });
+  await fixture.json(0, 'check');
 });
 
 test('check names an alias that has been moved to another key, but not one that is deleted', async () => {

@@ -65,7 +65,7 @@ export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, late
     check: { ...key, loss: 'device' },
     retire: { ...key, loss: 'use', isRetired: true },
     'switch-off': { ...key, loss: 'use' },
-    destroy: { ...key, loss: 'key' },
+    destroy: { ...key, loss: 'key', isRetired: true },
     'bare-switch-off': { ...key, loss: 'use', isClaimed: false },
     'bare-destroy': { ...key, loss: 'key', isClaimed: false },
     'planned-switch-off': { ...key, loss: 'use', expected },

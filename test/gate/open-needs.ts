@@ -291,7 +291,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: () => migrated(0),
     spoil: addNamesake,
     says: /has the same label and id/,
-    blocks: ['check'],
+    blocks: ['check', 'destroy'],
   },
   {
     need: 'applications',
