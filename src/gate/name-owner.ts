@@ -3,12 +3,14 @@
  * one old key does not serve the applications of another one.
  */
 import { conventionsOf } from '../device/conventions.ts';
-import { type Locator, labelText, locatorName, renamed } from '../primitives/keys/key-record.ts';
+import { applicationName } from '../primitives/keys/application-name.ts';
+import { type Locator, labelText, locatorName, renamed, shownName } from '../primitives/keys/key-record.ts';
 import { addTo } from '../primitives/lists-by-key.ts';
 import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import { outOfService } from '../records/ledger/out-of-service.ts';
 import { namedKey } from '../records/plans/key-list.ts';
+import type { Met } from './answers.ts';
 import type { GateContext } from './context.ts';
 import { type CopyDescription, type Name, valueIn } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';
@@ -87,7 +89,7 @@ function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<Readonl
 }
 
 /** Returns the label of the copy or successor if it is neither that of the old key nor the one in its row. */
-export async function unexpectedLabel(
+async function unexpectedLabel(
   { ledger }: GateContext,
   { record }: OldKey,
   copy: CopyDescription,
@@ -97,4 +99,45 @@ export async function unexpectedLabel(
   const label = valueIn(await copy.name())?.label;
   if (label === undefined || label === record.locator.label) return undefined;
   return label === chosenName(ledger, record).label ? undefined : (labelText(label) ?? label);
+}
+
+/**
+ * Returns the name in the meta object of the old key, if its copy or successor on a PKCS#11 device lacks it. Earlier
+ * releases and other tools give it the native name. The parts that a list has chosen count instead.
+ */
+function missedApplicationName(
+  { ledger }: GateContext,
+  { record }: OldKey,
+  copyName: Name,
+): Pick<Locator, 'label' | 'id'> | undefined {
+  const { locator, pkcs11Name } = record;
+  if (pkcs11Name === undefined || pkcs11Name.isUnreadable || copyName.id === undefined) return undefined;
+  const [listed] = ledger.choicesOf(locator.serial).flatMap((choices) => choices.newNameOf(namedKey(record)) ?? []);
+  const known = renamed({ kind: 'key', device: '', locator, newName: applicationName(record, undefined) }).locator;
+  const lacks = (part: 'label' | 'id'): boolean => listed?.[part] === undefined && copyName[part] !== known[part];
+  return lacks('label') || lacks('id') ? known : undefined;
+}
+
+const textOf = (label: string): string => labelText(label) ?? label;
+
+/** Returns what the verdict must say about the name of a copy or successor. */
+export async function renamingOf(
+  context: GateContext,
+  old: OldKey,
+  copy: CopyDescription,
+): Promise<Pick<Met, 'renamed' | 'warnings'>> {
+  const key = shownName(old.record);
+  const label = await unexpectedLabel(context, old, copy);
+  const changed = label === undefined ? undefined : { key, label };
+  const name = old.record.pkcs11Name && valueIn(await copy.name());
+  const missed = name && missedApplicationName(context, old, name);
+  if (name === undefined || missed === undefined) return { renamed: changed };
+
+  const [known, present] = [textOf(missed.label), textOf(name.label)];
+  const fact = `applications know the key "${key}" through PKCS#11 as "${known}" with id ${missed.id}`;
+  const difference = `the new key ${copy.place} is "${present}" with id ${name.id}`;
+  return {
+    renamed: known === present ? changed : { key: known, label: present },
+    warnings: [`${fact}, but ${difference}; rename it with the tool of the device, or change the applications`],
+  };
 }

@@ -11,6 +11,7 @@ import type { Adapter } from '../../src/device/adapter.ts';
 import { recordedConventions } from '../../src/device/migration-abilities.ts';
 import type { Answer } from '../../src/gate/answers.ts';
 import { NEED_NAMES, type NeedName } from '../../src/gate/needs.ts';
+import { labelHex } from '../../src/primitives/keys/key-record.ts';
 import type { Finding } from '../../src/records/ledger/findings.ts';
 import { answerOf, type Device, type Key, type KeyKind, KINDS, type Kind, type World, worldWith } from './key-world.ts';
 
@@ -263,6 +264,21 @@ test('the verdict shows a label that no list has chosen', async () => {
   };
   expect(await renamed()).toHaveProperty('renamed', { key: 'orders', label: 'shop' });
   expect(await renamed({ newNameOf: () => ({ label: 'shop' }) })).toHaveProperty('renamed', undefined);
+});
+
+test('the verdict says if a copy lacks the name in the meta object of its key', async () => {
+  const answer = (name: Partial<Key>, choices?: World['choices']) => {
+    const world = { ...worldWith('aes'), choices };
+    source({ pkcs11Name: { label: labelHex('shop'), id: '0a0b0c' } })(world);
+    copy(name)(world);
+    return answerOf('key', world, 'device');
+  };
+  const warnings = [expect.stringContaining('as "shop" with id 0a0b0c, but the new key on new is')];
+  expect(await answer({})).toMatchObject({ state: 'met', renamed: { key: 'shop', label: 'orders' }, warnings });
+  expect(await answer({ label: 'shop' })).toMatchObject({ warnings });
+  expect(await answer({ label: 'shop', id: '0a0b0c' })).not.toHaveProperty('warnings');
+  const newNameOf = () => ({ label: 'store' });
+  expect(await answer({ label: 'store', id: '0a0b0c' }, { newNameOf })).not.toHaveProperty('warnings');
 });
 
 test.each([cloudhsm, kms, vault as Adapter, yubihsm])('records know what the adapter $name declares', (adapter) => {

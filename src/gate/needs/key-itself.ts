@@ -2,11 +2,11 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../device/proof/material.ts';
 import { ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
-import { type AttributeName, type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import type { AttributeName, KeyRecord } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
-import { type Answer, type Met, met, open } from '../answers.ts';
+import { type Answer, met, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { unexpectedLabel } from '../name-owner.ts';
+import { renamingOf } from '../name-owner.ts';
 import { whyUnadopted } from '../unadopted-successor.ts';
 import { usesLostSince } from './uses.ts';
 
@@ -15,18 +15,14 @@ export async function keyItself(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer>
 }
 
 async function substituteOf(key: KeyAtRisk): Promise<Answer> {
-  const { stays, substitute, decision } = key;
+  const { context, stays, old, substitute, copy, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
   const unadopted = await whyUnadopted(key);
   if (unadopted !== null) return open('unadopted', unadopted);
-  if (substitute.kind !== 'none') return { ...met(stays.substitute(substitute)), renamed: await renamingOf(key) };
+  if (substitute.kind !== 'none')
+    return { ...met(stays.substitute(substitute)), ...(copy && (await renamingOf(context, old, copy))) };
   if (decision !== undefined) return met(stays.decision(decision));
   return open(substitute.finding, substitute.reason);
-}
-
-async function renamingOf({ context, old, copy }: KeyAtRisk): Promise<Met['renamed']> {
-  const label = copy && (await unexpectedLabel(context, old, copy));
-  return label === undefined ? undefined : { key: shownName(old.record), label };
 }
 
 async function sourceOf(copy: CopyAtRisk): Promise<Answer> {
