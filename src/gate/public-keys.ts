@@ -91,7 +91,8 @@ export function formerPublicObjectsOn(index: DeviceIndex, salt: string, ledger: 
         (use) => !idleUses(key).includes(use),
       );
       objects.add(value, uses, switchingRuns(entry?.decryption, entry?.encryption));
-      objects.labels.add(value, key.locator);
+      // No label tells the keys without one apart, so they may share a label on the new device.
+      objects.labels.add(value, { id: key.locator.id, label: key.locator.label || 'none' });
     }
     // A key may go on sharing its label with the copy of a key that an earlier wave has destroyed.
     for (const { locator, destroyed } of ledger.keys())

@@ -90,6 +90,10 @@ const TRUSTED: Change = (world) => {
 const RESTRICTED = source({ restrictions: { 'end-date': '20301231' } });
 const FOREIGN = { material: 'foreign' };
 const TWIN: readonly Change[] = [further('old', { label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })];
+const UNLABELLED: Change = (world) => {
+  further('old', { ...FOREIGN, id: '02', class: 'public' })(world);
+  for (const key of world.old.keys) if (key.class === 'public') key.label = '';
+};
 const KEY_ID = '1234abcd-12ab-34cd-56ef-1234567890ab';
 const prepared = (cell: string): Change => migration({ preparedCellOf: () => cell });
 const SIGNING = migration({ listedUsageOf: () => 'SIGN_VERIFY' });
@@ -168,6 +172,7 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['so it is on a YubiHSM', 'aes', [to(yubihsm), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
     ['its applications search by id', 'aes', [further('target', { ...FOREIGN, id: '02' }), allowing('name')], 'says', 'says', 'note', '-', 'says', 'run'],
     ['a foreign public key has the label of its public key', 'signer', [further('target', { ...FOREIGN, id: '02', class: 'public' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
+    ['two old public keys had no label', 'signer', [UNLABELLED, further('target', { ...FOREIGN, id: '02', class: 'public' })], 'met', 'taken-name', 'note', '-', 'met', 'run'],
     ['a foreign key has its id', 'aes', [further('target', { ...FOREIGN, label: 'shop' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['a key of another class has its label', 'aes', [further('target', { ...FOREIGN, id: '02', class: 'private' })], 'met', 'met', 'note', '-', 'met', 'run'],
     ['two old keys have shared the label', 'aes', [further('old', { ...FOREIGN, id: '02' }), further('target', { ...FOREIGN, id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],
