@@ -306,8 +306,10 @@ export class ListedData {
   async #findStrays(manifest: ManifestRows): Promise<readonly Stray[]> {
     const { ledger, devices, owner } = this.#context;
     const unknown = new Set(manifest.byName.keys());
-    for (const { locator } of unknown.size === 0 ? [] : ledger.keys())
-      if (locator.class !== 'public')
+    const open = new Set(this.#indexes.map(({ bound }) => bound.description.serial));
+    // The ledger may only have seen a key that somebody has deleted since. Then its device must answer.
+    for (const { locator, hasHistory, destroyed } of unknown.size === 0 ? [] : ledger.keys())
+      if (locator.class !== 'public' && (hasHistory || destroyed !== undefined || !open.has(locator.serial)))
         for (const name of manifest.namesOf(ledger.namesOf(locator).flatMap(formsOfKey))) unknown.delete(name);
     const strays = new Map<string, Stray>();
     for (const name of unknown) {

@@ -3,6 +3,7 @@ import { appendFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
+import { deleteFromHsm } from '../sequences/device-keys.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { encryptFile, HEADING, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
@@ -66,6 +67,16 @@ test('a row that has joined the one before it, for lack of a line end, keeps its
   expect(items).toContainEqual(
     expect.objectContaining({ label: OLD_KEY, reason: expect.stringContaining('there is no heading for') }),
   );
+});
+
+test('the first check notices that the key of unconverted files is deleted', async () => {
+  const fixture = await withListedFiles();
+  await fixture.fill('other-', 1, { isExportable: false });
+  fixture.write('keys.csv', 'label\nother-0001\n');
+  fixture.describe(`${LISTED}\nkeys: keys.csv`);
+  await fixture.keyferry('migrate', '--yes');
+  await deleteFromHsm(join(fixture.dir, 'simulated', 'source'), OLD_KEY);
+  await expectSaid(fixture, CHECK, 5, 'which no device has');
 });
 
 test.each([
