@@ -1,5 +1,5 @@
 /** Looks at files and folders without an error if they are missing. */
-import { accessSync, constants, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Finding } from '../../device/adapter.ts';
 import { block } from '../../device/kit/action.ts';
@@ -20,7 +20,8 @@ export async function folderFindings(path: string): Promise<readonly Finding[]> 
   const problem = nameProblem(path);
   if (problem !== null) return [block(problem)];
   const folder = dirname(path);
-  return (await canAccess(folder, constants.W_OK, 'folder'))
-    ? []
-    : [block(`keyferry cannot write to the folder ${folder}`)];
+  return (await canAccess(folder, constants.W_OK, 'folder')) ? [] : [block(cannotWriteTo(folder))];
 }
+
+export const cannotWriteTo = (folder: string): string =>
+  `keyferry cannot write to the folder ${folder}${existsSync(folder) ? '' : ', which does not exist'}`;

@@ -189,7 +189,7 @@ function restoredSummary({ keys, staying, statements }: Tally): string {
   return [
     ...(restored === 0 && statements > 0 ? [] : [`${quantity(restored, 'key')} can be used again as before the run.`]),
     ...(statements === 0 ? [] : [`${quantity(statements, 'key')} will no longer count as unused.`]),
-    ...(staying === 0 ? [] : [`${quantity(staying, 'key stays', 'keys stay')} as they are.`]),
+    ...(staying === 0 ? [] : [`${quantity(staying, 'key stays as it is', 'keys stay as they are')}.`]),
   ].join(' ');
 }
 

@@ -57,7 +57,9 @@ export interface RunApproval {
 export async function planOfOpenRun(home: string, run: string): Promise<PlanHead> {
   const { plan, state } = await recordOf(home, run);
   if (isOver(state))
-    throw new KeyferryError('run-finished', `Run ${run} is over (${state}), so it waits for no signatures.`);
+    throw new KeyferryError('run-finished', `Run ${run} is over (${state}), so it waits for no signatures.`, {
+      hint: 'If another run waits, name that run. This command lists them all: keyferry runs',
+    });
   return plan;
 }
 

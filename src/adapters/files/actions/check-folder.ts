@@ -6,7 +6,7 @@ import { fileAction } from '../../../device/built-in/connection.ts';
 import { block, done } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
-import { canAccess } from '../paths.ts';
+import { canAccess, cannotWriteTo } from '../paths.ts';
 import { sourceFiles } from '../source-files.ts';
 
 export const checkFolder = fileAction({
@@ -28,7 +28,7 @@ export const checkFolder = fileAction({
   async preview(_connection, { path: folder, without }) {
     if (folder === undefined) return [];
     if (!(await canAccess(folder, constants.W_OK, 'folder'))) {
-      const refusal = block(`keyferry cannot write to the folder ${folder}`);
+      const refusal = block(cannotWriteTo(folder));
       return [existsSync(folder) ? refusal : { ...refusal, cause: 'missing-folder' }];
     }
     const existing = without === undefined ? [] : await sourceFiles(join(folder, without));
@@ -43,7 +43,7 @@ export const checkFolder = fileAction({
       await access(folder, constants.W_OK);
       if ((await stat(folder)).isDirectory()) return done({});
     } catch (cause) {
-      throw new KeyferryError('file-unreadable', `keyferry cannot write to the folder ${folder}`, { cause });
+      throw new KeyferryError('file-unreadable', cannotWriteTo(folder), { cause });
     }
     throw new KeyferryError('file-unreadable', `${folder} is not a folder`);
   },
