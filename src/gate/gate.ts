@@ -114,6 +114,12 @@ export class Gate {
     return (await allLabelsOn(index)).idsOf(name).has(name.id);
   }
 
+  /** True if the device of this key has a key with the same class and label, and another id. */
+  async sharesItsLabel(key: Locator): Promise<boolean> {
+    const index = this.#context.indexes.get(key.serial);
+    return index !== undefined && (await allLabelsOn(index)).idsOf(key).size > 1;
+  }
+
   hasForeignNamesake(question: NameQuestion): Promise<boolean> {
     return hasForeignNamesake(question, this.#context);
   }

@@ -57,6 +57,19 @@ test('keys that share their name on the old device move, also one after the othe
   await fixture.json(5, 'check');
 });
 
+test('a resumed run does not take the copy of a key with the same label for a foreign key', async () => {
+  const fixture = threeTokens();
+  for (const id of ['01', '02']) await generate(fixture, 'source', 'master', id);
+  fixture.write('keys.csv', 'id,new-id,wave\n01,a1,1\n02,a2,2\n');
+  fixture.describe('keys: keys.csv');
+  await fixture.migrate(0, '--wave', '1');
+  fixture.describe('keys: keys.csv\napproval: { quorum: 2 }');
+  await fixture.migrate(4, '--wave', '2');
+  await fixture.sign();
+  await fixture.json(0, 'resume');
+  expect(await fixture.labels('target')).toEqual(['master', 'master']);
+});
+
 test('a list cannot give a key the name of another key that moves', async () => {
   const fixture = threeTokens();
   await generate(fixture, 'source');

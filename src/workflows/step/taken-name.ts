@@ -59,7 +59,12 @@ async function whyBlocked(run: GatedRun, step: Step, record: KeyRecord, scope: S
   // The lists of names are read once for all keys, but a preview costs calls for each.
   const question = { old: record.locator, name, hasArrived: false };
   const isShared = (await gate.isNameInUse(name)) && (await gate.hasForeignNamesake(question));
-  if (!isShared && (await gate.foreignIdWithLabel(question)) === undefined) return null;
+  if (!isShared) {
+    if ((await gate.foreignIdWithLabel(question)) === undefined) return null;
+    // A run has no facts about its own work, so the copy of another key with this label would look foreign if it has
+    // a new id. The check at the end tells the two apart.
+    if (await gate.sharesItsLabel(record.locator)) return null;
+  }
 
   const [findings = []] = await holder.device.preview(step.action, [args], salt);
   const context = { gate, devices, playbook, migration: plan.migration };
