@@ -91,6 +91,7 @@ test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
   expect(await check(fixture)).toContain(note);
   await fixture.retire(0, 1);
   expect(await fixture.labels('source', 'key.sign || key.encrypt')).toEqual([]);
+  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
 });
 
 test('a key that cannot prove its new name stays, until a rollback lets it give its proof, and can then be destroyed', async () => {

@@ -122,8 +122,8 @@ async function* checkFiles(home: string, { ledger, records }: KnownRuns): AsyncI
   const checks = stored.filter(({ head }) => head.kind === 'check');
   for (const { head, lines } of new Map(checks.map((record) => [record.head.device.serial, record])).values()) {
     const check = ledger.checks.get(head.device.serial);
-    // A check with swapped names is no part of the migration.
-    if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving === false) continue;
+    // A check with swapped names is no part of the migration, nor is that of a device which was restored since.
+    if (check === undefined && ledger.devices.get(head.device.serial)?.isLeaving !== true) continue;
     if (check?.at !== head.at) throw changedMeanwhile(`The check of ${head.device.name}`);
     const rows: CheckRow[] = [];
     for await (const { result, ...object } of lines())
