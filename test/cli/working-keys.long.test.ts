@@ -278,6 +278,33 @@ describe('the consent and the statement', () => {
 });
 
 describe('the identity of a key', () => {
+  const spaced = async (): Promise<MigrationFixture> => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
+    await prepareYubiHsm(fixture, [aSigner('mail ', SIGNER_ID), aSigner('mail', OTHER_ID), aSigner('a\tb', 0x0102)]);
+    return fixture;
+  };
+
+  test('the list of a survey serves as it is, with login keys and labels that a cell cannot hold', async () => {
+    const fixture = await spaced();
+    await fixture.keyferry('survey', '--out', 'keys.csv');
+    fixture.describe(`keys: keys.csv\n${WITHOUT_SWITCH_OFF}`);
+    await fixture.migrate(0);
+    await fixture.retire(0, 2);
+    await destroy(fixture);
+    expect(await oldKeys(fixture)).toEqual([]);
+  });
+
+  test('a row under leave finds a label with a space at its end by its id', async () => {
+    const fixture = await spaced();
+    fixture.write(
+      'leave.csv',
+      `label,id,by,reason\nmail ,${SIGNER_ID.toString(16).padStart(4, '0')},Anna Berg,a test\n`,
+    );
+    fixture.describe('leave: leave.csv');
+    const { items } = await fixture.json<CheckDocument>(5, 'check', '--items');
+    expect(items.filter(({ mayGo }) => mayGo).map(({ label }) => label)).toEqual(['mail ']);
+  });
+
   test('another key with the same name needs its own statement and waiting time', async () => {
     const fixture = await stated();
     await asAdministrator(fixture, async (client) => {

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import type { OtherObject } from '../../device/adapter.ts';
 import { listedKeys, listedName } from '../../plan/selection/listed-keys.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { locatorName } from '../../primitives/keys/key-record.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedObject } from '../../records/ledger/records.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
@@ -35,18 +35,32 @@ export async function listedIn(
   const formerKeys = [...ledger.keys()].flatMap(({ locator, destroyed }) =>
     locator.serial === serial && destroyed ? locator : [],
   );
-  const match = (others: readonly LoneObject[]): ReturnType<typeof listedKeys> =>
+  const match = (others: readonly LoneObject[], needless: readonly Locator[] = []): ReturnType<typeof listedKeys> =>
     listedKeys(list, keys, {
       device: migration.from,
-      formerKeys,
+      formerKeys: [...formerKeys, ...needless],
       objects: others.map(({ kind, id, label }) => ({ class: kind, id, label })),
     });
   const first = match(objects ?? []);
-  const { found, problems } = objects === undefined && first.hasOtherRows ? match(await loneObjects(work)) : first;
+  const lone = objects ?? (first.hasOtherRows ? await loneObjects(work) : []);
+  const second = objects === undefined && first.hasOtherRows ? match(lone) : first;
+  const isInDoubt = objects !== undefined && second.hasOtherRows && second.problems.length > 0;
+  const { found, problems } = isInDoubt ? match(lone, await needlessKeys(work)) : second;
   // The stages of a plan file have their own keys, and name those that are gone.
   if (problems.length === 0 || work.options.plan !== undefined) return found;
   const message = ['The list of keys has mistakes; no run was started.', ...problems].join('\n  ');
   throw new KeyferryError('manifest-invalid', message, { hint: 'Correct the list, then repeat the command.' });
+}
+
+/** The list of a survey has rows for these objects, but a check does not count them. */
+async function needlessKeys({ caller, from, options }: OpenMigration): Promise<readonly Locator[]> {
+  return await withOpenDevice(caller, from, await deviceOpener(caller, { options }), async ({ device }) => {
+    const locators: Locator[] = [];
+    for await (const batch of device.inventory({ kcv: false }))
+      for (const { isLogin, isCertificate, isMetaObject, locator } of batch)
+        if (isLogin || isCertificate || isMetaObject) locators.push(locator);
+    return locators;
+  });
 }
 
 export async function loneObjects({ caller, from, options }: OpenMigration): Promise<readonly OtherObject[]> {

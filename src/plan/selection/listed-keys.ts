@@ -1,7 +1,7 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
 import type { Playbook } from '../../playbook/model.ts';
-import { formsOfKey, formsOfName, formsOfOldest } from '../../primitives/keys/key-name.ts';
+import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import { underFormerNames } from '../../primitives/keys/renames.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
@@ -49,7 +49,7 @@ export function objectIn(name: string): NamedObject | null {
 
 interface Matching {
   readonly device: string;
-  /** The keys that were destroyed. A row may still name them. */
+  /** The keys that were destroyed, or that no migration takes, such as login keys. A row may name them. */
   readonly formerKeys?: readonly Locator[];
   /**
    * Only for a migration: the objects that do not move together with a key. A row matches such an object only if the
@@ -173,9 +173,14 @@ function indexOf<Key extends NamedObject>(keys: readonly Key[]): ReadonlyMap<str
       for (const form of [...formsOfKey(name), ...formsOfOldest(name)]) addTo(index, form, key);
       // Many keys can have one label or one id, and a row with both must not search through them.
       addTo(index, formsOfKey(name).join(), key);
+      for (const form of shownNames(name)) addTo(index, `shown ${form}`, key);
     }
   return index;
 }
+
+/** Returns the forms of the rows that have the id of the key, and its label as a survey shows it. */
+const shownNames = ({ label, id }: Pick<NamedObject, 'label' | 'id'>): readonly string[] =>
+  id === '' ? [] : formsOfShownLabel({ label }).map((form) => [form, ...formsOfKey({ label: '', id })].join());
 
 function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
   if (name !== undefined) return formsOfName(name);
@@ -222,7 +227,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
   }
   const rowOf = (key: NamedObject): FoundRow | undefined => {
     const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
-    const forms = [formsOfKey(key).join(), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
+    const forms = [formsOfKey(key).join(), ...shownNames(key), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
     const listedClass = key.class === 'public-key' ? 'public' : key.class;
     const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];
@@ -232,9 +237,8 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
 
 /** The two halves of a pair are one key, unless the row asks for the public one. */
 function matchesOf<Key extends NamedObject>(row: KeyRow, index: ReadonlyMap<string, readonly Key[]>): readonly Key[] {
-  const all = [...new Set(formsOfRow(row).flatMap((form) => index.get(form) ?? []))].filter(
-    (key) => (row.class ?? key.class) === key.class,
-  );
+  const named = formsOfRow(row).flatMap((form) => index.get(form) ?? index.get(`shown ${form}`) ?? []);
+  const all = [...new Set(named)].filter((key) => (row.class ?? key.class) === key.class);
   const others = all.filter((key) => key.class !== 'public');
   return others.length > 0 ? others : all;
 }

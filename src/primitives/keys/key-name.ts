@@ -3,7 +3,7 @@
  * only: ids have many spellings, and macOS writes the accents of a label as separate characters.
  */
 import { hexDigits } from '../encoding/hex.ts';
-import { type KeyRecord, type Locator, labelHex } from './key-record.ts';
+import { type KeyRecord, type Locator, labelHex, labelText } from './key-record.ts';
 
 /** In a key with versions, the oldest one has the label of the key, and the others have `LABEL:v2` and so on. */
 export type Versioned = { readonly [Field in 'versionOf' | 'versions']?: KeyRecord[Field] | undefined };
@@ -30,6 +30,20 @@ export function formsOfKey({ label, id }: Pick<Locator, 'label' | 'id'>): readon
   const ofLabel = labelHex(text) === label ? labelForm(text) : `label ${label}`;
   // The ids of AWS KMS have hyphens.
   return [...(label === '' ? [] : [ofLabel]), ...(id === '' ? [] : [`id ${id.replaceAll('-', '')}`])];
+}
+
+/**
+ * Returns the other forms in which keyferry's own lists have the label, if there are any. A cell loses the spaces at
+ * its edges, a YubiHSM's label is shown up to its first zero byte, and a label that is no text is shown in hex. Another
+ * key can have that very label, so these forms count only in a row that also has the id.
+ */
+export function formsOfShownLabel({ label }: Pick<Locator, 'label'>): readonly string[] {
+  const bytes = Buffer.from(label, 'hex');
+  // Thousands of keys have labels of plain ASCII.
+  if (bytes.every((byte) => byte > 0x20 && byte < 0x7f)) return [];
+  const start = labelText(bytes.subarray(0, bytes.includes(0) ? bytes.indexOf(0) : undefined).toString('hex'));
+  const shown = [start?.trim() ?? '', labelText(label) === undefined ? label : ''];
+  return shown.filter((text) => text !== '' && labelHex(text) !== label).map(labelForm);
 }
 
 /** Returns the label that all versions of a key share, in hex. */

@@ -12,6 +12,7 @@ import {
   formsOfKey,
   formsOfName,
   formsOfOldest,
+  formsOfShownLabel,
   type Versioned,
 } from '../../primitives/keys/key-name.ts';
 import { underFormerNames } from '../../primitives/keys/renames.ts';
@@ -113,8 +114,10 @@ export class LeaveList {
   }
 
   #rowsNaming(object: NamedObject): readonly NamingRow[] {
+    const [ownLabel] = formsOfKey(object);
+    const shown = formsOfShownLabel(object).flatMap((form) => this.#rows.get(form)?.filter(({ id }) => id) ?? []);
     return formsOfObject(object).flatMap((form) => {
-      const rows = (this.#rows.get(form) ?? []).filter(
+      const rows = [...(this.#rows.get(form) ?? []), ...(form === ownLabel ? shown : [])].filter(
         ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),
       );
       for (const row of rows) this.#unused.delete(row);
