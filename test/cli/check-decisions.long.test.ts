@@ -66,6 +66,18 @@ test.each([
   await check(fixture, 0);
 });
 
+test('a decision ends when the migration no longer names its list', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, '01');
+  leave(fixture, 'old');
+  fixture.describe('leave: leave.csv');
+  await fixture.json(0, 'check');
+  fixture.describe('');
+  await fixture.json(5, 'check');
+  await fixture.json(0, 'check', ...LEAVING);
+  await fixture.json(0, 'check');
+});
+
 test('a decision of an earlier release binds at the next check, also at one without a list', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, '01');

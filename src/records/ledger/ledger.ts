@@ -65,6 +65,7 @@ export interface CheckSummary extends Dated {
   /** See RecordHead. */
   readonly edition?: string | undefined;
   readonly grounds?: Grounds | undefined;
+  readonly hasLeaveOfMigration?: true | undefined;
 }
 
 /** The devices between which a run of a migration has copied keys, with the names that they had then. */

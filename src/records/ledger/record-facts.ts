@@ -100,6 +100,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
       notes: notesOf(head),
       edition: head.edition,
       grounds: head.grounds,
+      hasLeaveOfMigration: head.hasLeaveOfMigration,
     });
 }
 

@@ -66,6 +66,8 @@ export interface RecordHead {
   readonly edition?: string;
   /** For a check: what its cleared objects rest on. Releases before 0.4.1 have none. */
   readonly grounds?: Grounds;
+  /** For a check: set if its decisions come from the list that the migration names. Releases up to 0.6.0 lack it. */
+  readonly hasLeaveOfMigration?: true;
   /** True if the stored results have their causes. Releases up to 0.5.0 have stored only sentences. */
   readonly hasCauses?: true;
 }

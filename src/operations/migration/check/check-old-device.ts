@@ -14,7 +14,7 @@ import { type Locator, locatorName, shownName } from '../../../primitives/keys/k
 import { whyNoStatement } from '../../../primitives/keys/statement.ts';
 import { suggestion } from '../../../primitives/schema/nearest.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
-import { readLeaveList } from '../../../records/ledger/leave-list.ts';
+import { LeaveList, readLeaveList } from '../../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { recordRefutedProofs } from '../../../records/ledger/pair-proofs.ts';
 import { writeRecord } from '../../../records/ledger/records.ts';
@@ -101,6 +101,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const serials = sparesOf(old, ledger, escrows);
     opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
+    // Only the decisions of --leave are remembered. Those of a migration end when it no longer names their list.
+    const isWithdrawn = migration !== undefined && ledger.checks.get(old.description.serial)?.hasLeaveOfMigration;
     const display = await caller.showReading('keys');
     const openFolders = folderOpener({ caller, known: file.devices, open });
     const own = await checkDevice({
@@ -112,7 +114,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       readers,
       fileStates,
       ledger,
-      leave,
+      leave: leave ?? (isWithdrawn ? new LeaveList([]) : null),
       home: options.home,
       consent: consentIn(options.input),
       explain: options.explain,
@@ -121,8 +123,10 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     }).finally(display.stop);
     if (migration !== undefined) refuseEmptyStandIn(own, ledger.formerSerials(old, others), ledger);
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
+    const isOfMigration = list !== undefined && options.leave === undefined;
+    const head = isOfMigration ? { ...checked.head, hasLeaveOfMigration: true as const } : checked.head;
     // This check would replace the record that it does not understand, or a check that has understood it.
-    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, checked.head, checked.objects);
+    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, head, checked.objects);
     await recordRefutedProofs({ ...own.head, home: options.home }, ledger, own.objects);
     await ledger.others?.publish();
     const results = checked.objects.map(({ result }) => result);
