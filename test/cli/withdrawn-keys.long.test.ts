@@ -1,4 +1,5 @@
 /** A signed run of `retire` skips the keys that the migration no longer lets go, and destroys the others. */
+import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -89,6 +90,27 @@ describe.each([
     expect(stdout).toContain(`${2 - staying.length} destroyed, ${staying.length} skipped`);
     for (const label of staying) expect(stderr).toMatch(new RegExp(`${label} stays: .*${reason}`));
     expect(await fixture.labels('source')).toEqual(staying);
+  });
+
+  test.each([
+    ['has left', '', [FIRST, SECOND]],
+    ['has a new key', '  bert: { public-key: new.pem }\n', [FIRST, SECOND]],
+    ['has a new name', '  robert: { public-key: bert.pem }\n', []],
+  ])('counts only the keys in the devices file, if an approver %s', async (_, line, staying) => {
+    const fixture = await signed();
+    const [{ run }] = (await fixture.json<{ runs: [{ run: string }] }>(0, 'runs')).runs;
+    const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    fixture.write('new.pem', publicKey.export({ format: 'pem', type: 'spki' }));
+    fixture.write(
+      'devices.yaml',
+      readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}bert:.*\n/, line),
+    );
+    const { stderr } = await fixture.keyferry(...command(run));
+    expect(await fixture.labels('source')).toEqual(staying);
+    if (staying.length === 0) return;
+    expect(stderr).toContain(`keyferry cancel ${run}`);
+    await fixture.keyferry('cancel', run, '--yes');
+    expect((await fixture.json<{ runs: [{ state: string }] }>(0, 'runs')).runs[0].state).toBe('cancelled');
   });
 });
 

@@ -9,6 +9,7 @@ import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { openHome } from '../../primitives/storage/home.ts';
+import { currentApprovals, readApprovals } from '../../records/approvals/state.ts';
 import { claimsSince } from '../../records/journal/device-claims.ts';
 import type { ItemState } from '../../records/journal/entry.ts';
 import type { OwnedRun } from '../../records/journal/owned-run.ts';
@@ -147,6 +148,7 @@ export async function takeRun<Result>(
     const bound = await bindPlaybook(caller, pinned, bind);
     try {
       checkPlanDevices(plan, bound.devices);
+      if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
@@ -173,6 +175,26 @@ export async function takeRun<Result>(
     release();
     await owned.close();
   }
+}
+
+/**
+ * Throws `approval-refused` if a step would begin with the signature of a key that people have since taken out of the
+ * devices file. A file without any approver, as on a second computer, says nothing about them.
+ */
+function requirePresentSigners({ journal }: OwnedRun, { approvers }: BoundPlaybook): void {
+  const presentKeys = Object.values(approvers);
+  const pinned = (journal.head().plan as PlanHead).approvers;
+  const isGone = (name: string): boolean => !presentKeys.includes(pinned[name] ?? '');
+  if (presentKeys.length === 0 || !Object.keys(pinned).some(isGone)) return;
+  const gone = currentApprovals(readApprovals(journal, Date.now()))
+    .flatMap(({ state, approvers: signers }) => (state === 'waiting' || state === 'approved' ? signers : []))
+    .find(isGone);
+  if (gone === undefined) return;
+  throw new KeyferryError(
+    'approval-refused',
+    `The devices file no longer has the key with which ${gone} has signed run ${journal.run}, so that signature does not count; nothing was done.`,
+    { hint: `End the run, then start it again, and collect new signatures: keyferry cancel ${journal.run}` },
+  );
 }
 
 /**
