@@ -44,7 +44,9 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
   if (at > now)
     return refuse(`run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer`);
-  const start = retirement.startsLater ? `run ${run}; counted from a later run for this key` : `run ${run}`;
+  const start = retirement.startsLater
+    ? `run ${run}; counted from a later run for this key; if a slow clock has dated step 2, the key has waited less, so roll that run back and repeat it`
+    : `run ${run}`;
   const since = `${entry?.isStatedUnused ? 'stated to be unused' : 'unused'} since ${dayOf(at)} (${start})`;
   const end = at + days * DAY_MS;
   return now < end

@@ -40,11 +40,14 @@ describe.each([
   test('waits its time although the clock was slow', async () => {
     const fixture = await moved();
     setClock(-365);
-    await retire(fixture);
+    const [, second] = await retire(fixture);
+    expect(second?.stages[0]?.notes).toContainEqual(expect.stringContaining('CHECK THE CLOCK'));
     setClock(29);
     expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
     setClock(31);
-    expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
+    const third = await fixture.retire(4, 3);
+    expect(waits(third)).toEqual(['signatures']);
+    expect(third.stages[0]?.notes).toContainEqual(expect.stringContaining('if a slow clock has dated step 2'));
   });
 
   test('is not destroyed while its step 2 lies in the future', async () => {

@@ -1,6 +1,8 @@
 /** Takes one step of the retirement for the keys of a migration that the check has cleared. */
 
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { DAY_MS } from '../../gate/waiting-time.ts';
+import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { markClaims } from '../../records/journal/device-claims.ts';
@@ -93,10 +95,10 @@ async function takeStep(
 
   // The plan shares the reading of the check.
   const since = options.dryRun ? undefined : await markClaims(options.home);
-  const { parts, tasks, waitingFor, next, lastWarnings, direction } = await findStep(work, options);
+  const { parts, tasks, waitingFor, next, lastWarnings, warnings } = await findStep(work, options);
   if (next === null) return ending(parts, tasks);
   const warned = (plan: StageDocument): StageDocument =>
-    withNotes(plan, [...direction, ...(next.step === 3 ? lastWarnings : [])]);
+    withNotes(plan, [...warnings, ...(next.step === 3 ? lastWarnings : [])]);
   const stage = await stageOf(work, options, next);
   if (options.dryRun) {
     const plan = warned(stageDocument(stage, await planStage(work, stage)));
@@ -190,7 +192,8 @@ interface FoundStep {
   /** Null if no key is ready for the step. */
   readonly next: NextStep | null;
   readonly lastWarnings: readonly string[];
-  readonly direction: readonly string[];
+  /** Signs that the step is a slip. */
+  readonly warnings: readonly string[];
 }
 
 type CheckedKey = Extract<CheckedObject, { readonly key: KeyView }>;
@@ -242,12 +245,21 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
   const serials = report.head.others.map((other) => other.serial);
   const direction = locators.some((key) => hasComeFrom(ledger, key, serials)) ? [wayBackNote(work)] : [];
-  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings, direction };
+  const warnings = [...direction, ...(step === 2 ? slowClockNotes(ledger) : [])];
+  return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings, warnings };
 }
 
 /** A way back is allowed, but it looks exactly like a slip. */
 const wayBackNote = ({ migration: { from, to, file } }: OpenMigration): string =>
   `THIS RETIRES THE COPIES that keyferry has brought from ${to} to ${from}. Unless you are returning to ${to}, "from" and "to" are swapped in ${file}.`;
+
+/** This is no refusal, because the clock of the earlier runs may have been the wrong one. */
+function slowClockNotes({ knownAt }: Ledger): readonly string[] {
+  if (knownAt <= Date.now() + DAY_MS) return [];
+  return [
+    `CHECK THE CLOCK: this computer has the date ${dayOf(Date.now())}, but keyferry has records from ${dayOf(knownAt)}. If the clock is slow, correct it before this step, or the waiting time ends too early.`,
+  ];
+}
 
 const STEPS: readonly RetirementStep[] = [1, 2, 3];
 
