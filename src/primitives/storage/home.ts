@@ -178,7 +178,10 @@ function assertTrustedFolder(path: string, identity: Identity | undefined = ownI
   if (identity === undefined) return;
   const folder = statSync(path);
   if (folder.uid !== identity.uid) {
-    throw unsafe(`${path} belongs to another user (uid ${folder.uid})`, 'Name a folder of your own with --home.');
+    throw unsafe(
+      `${path} belongs to another user (uid ${folder.uid})`,
+      'To continue the work of that user, run keyferry as that user, or take the folder over with chown -R. For other work, name a folder of your own with --home.',
+    );
   }
   if ((folder.mode & (GROUP_WRITE | OTHERS_WRITE)) !== 0) {
     throw unsafe(`${path} can be written by others (mode ${modeOf(folder)})`);
