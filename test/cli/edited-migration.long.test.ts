@@ -141,6 +141,20 @@ test('an empty token cannot go in the name of an old device that is still needed
   expect([code, stderr]).toEqual([2, expect.stringMatching(/source shows no object.*still needed/s)]);
 });
 
+test('a second old device can go under the name of a first one that is still needed', async () => {
+  const fixture = await twoKeys('');
+  await fixture.json(5, 'check');
+  swapDevices(fixture, 'source', 'spare');
+  await fixture.fill('next-', 1);
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna" }');
+  await fixture.migrate(0);
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  await fixture.json(0, 'check');
+});
+
 test('after a migration to a wrong token, owners are sent to the token of the last check', async () => {
   const fixture = await twoKeys('');
   // The page also lists the work of each run, with the URIs in quotes.

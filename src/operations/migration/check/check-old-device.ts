@@ -168,14 +168,19 @@ const otherSerial = ({ head: { device } }: CheckedDevice, former: string): strin
 
 /**
  * A changed slot or label can lead to an empty token, which would "go" in the name of the real one. A restored HSM has
- * another serial number too, but it has the keys.
+ * another serial number too, but it has the keys. A device that was checked after the former one has taken over the
+ * name, and is empty once its own keys are destroyed.
  */
 function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly string[], ledger: Ledger): void {
   const hasKeys = (serial: string): boolean =>
     [...ledger.keys()].some(
       ({ locator, destroyed }) => locator.serial === serial && ledger.isCounted(locator) && destroyed === undefined,
     );
-  const isNeeded = (serial: string): boolean => (ledger.checks.get(serial)?.open ?? 0) > 0 && hasKeys(serial);
+  const checkedAt = ledger.checks.get(checked.head.device.serial)?.at ?? 0;
+  const isNeeded = (serial: string): boolean => {
+    const last = ledger.checks.get(serial);
+    return last !== undefined && last.open > 0 && last.at > checkedAt && hasKeys(serial);
+  };
   const needed = isBlank(checked) ? formerSerials.find(isNeeded) : undefined;
   if (needed === undefined) return;
   const { name } = checked.head.device;
