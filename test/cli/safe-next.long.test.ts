@@ -158,3 +158,27 @@ test('no suggested path begins with a hyphen, and a CSR keeps its released name'
   expect(stdout).toContain('--home ./-state');
   expect(stdout).not.toMatch(/\s-(1-1|state)/);
 });
+
+test.each([
+  ['the move', 365, 0],
+  ['step 2, which is taken again', 0, 365],
+])('a fast clock during %s hides no later run', async (_name, moveDay, stepDay) => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('app-', 1);
+  fixture.describe('inputs: { elsewhere: "nothing, says Anna" }');
+  await atDay(moveDay, () => fixture.migrate(0));
+  await fixture.retire(0, 1);
+  if (stepDay > 0) {
+    await atDay(stepDay, () => fixture.retire(0, 2));
+    await fixture.json(0, 'rollback', (await fixture.json<{ run: string }>(0, 'status')).run, '--yes');
+  }
+  await fixture.retire(0, 2);
+  expect((await fixture.keyferry('overview')).stdout).toContain('(step 2 of 3)');
+  await atDay(31, async () => {
+    await fixture.retire(4, 3);
+    await fixture.sign();
+    await fixture.retire(0, 3);
+    expect((await fixture.keyferry('overview')).stdout).toMatch(/^1 of 1 key.* destroyed/);
+    expect((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout).toContain(',destroyed,');
+  });
+});

@@ -3,6 +3,7 @@
  * Changes nothing.
  */
 
+import { existsSync } from 'node:fs';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { makePlan } from '../../plan/make-plan.ts';
 import type { Limits } from '../../plan/plan-items.ts';
@@ -20,6 +21,7 @@ import { type Plan, type PlanHead, releaseItems } from '../../records/plans/mode
 import { workOf } from '../../records/plans/work.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { placeOfProject } from '../project/find-project.ts';
+import { runsIn } from '../project/find-run.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { namedPlaybook, packageVersion } from '../project/package-files.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
@@ -157,6 +159,11 @@ export interface Planning {
   readonly earlier?: EarlierPlan | undefined;
 }
 
+/** This creates no state directory, and leaves the report of an unusable one to the code that needs it. */
+async function nextRunId(home: string): Promise<string> {
+  return newRunId({ earlier: existsSync(home) ? await runsIn(home).catch(() => []) : [] });
+}
+
 /** Like `withReadyRun`, for a playbook and a list that were read already. */
 export async function withNewPlan<Result>(
   caller: Caller,
@@ -164,7 +171,7 @@ export async function withNewPlan<Result>(
   options: ReadyOptions,
   use: Use<Result>,
 ): Promise<Result> {
-  const run = newRunId();
+  const run = await nextRunId(options.home);
   const bind = {
     options,
     concurrency: options.concurrency ?? null,
@@ -205,7 +212,7 @@ async function withPlanFile<Result>(
   const plan = await readPlanFile(file);
   expectDigest(plan.head, options);
   if (!options.dryRun) requireSameOverride(plan.head, options);
-  const run = newRunId();
+  const run = await nextRunId(options.home);
   const bind = {
     options,
     concurrency: options.concurrency ?? null,

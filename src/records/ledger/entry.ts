@@ -107,6 +107,15 @@ export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
 /** The clocks of computers that share a journal may differ by this much. */
 const MAX_CLOCK_SKEW_MS = 3_600_000;
 
+const isInFuture = (at: number): boolean => at > Date.now() + MAX_CLOCK_SKEW_MS;
+
+/**
+ * True if a fast clock has dated `knownAt`, and a run has seen the device since with the right time. Runs are read in
+ * the order of their start, but checks after all runs, so a check cannot show this.
+ */
+export const correctsClock = ({ by, at }: Dated, knownAt: number): boolean =>
+  by.run !== null && isInFuture(knownAt) && !isInFuture(at);
+
 const NONE: readonly never[] = [];
 
 /** The fields of `KeyEntry` that are stored in columns. */
@@ -347,7 +356,7 @@ export class KeyEntry {
     if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
     this.noteUses(view.uses);
     if (view.uses.length > 0) this.noteWorking(at);
-    if (at < this.seenAt) return;
+    if (at < this.seenAt && !correctsClock({ by, at }, this.seenAt)) return;
     this.seenAt = at;
     this.kind = sharedText(view.kind);
     this.kcv = view.kcv ?? this.kcv;
@@ -366,8 +375,7 @@ export class KeyEntry {
   /** A sighting that seems to lie in the future had a fast clock, and may be from before step 2. */
   noteWorking(at: number): void {
     const { decryption, workedAt = 0 } = this;
-    if (isOff(decryption) && at > Math.max(decryption.at, workedAt) && at <= Date.now() + MAX_CLOCK_SKEW_MS)
-      this.workedAt = at;
+    if (isOff(decryption) && at > Math.max(decryption.at, workedAt) && !isInFuture(at)) this.workedAt = at;
   }
 
   /** A run is read together with its rollback, so a use that is restored now may have been off at an earlier time. */

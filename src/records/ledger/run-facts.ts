@@ -23,7 +23,7 @@ import { rewritesRequests } from '../plans/rewriting.ts';
 import { workOf } from '../plans/work.ts';
 import { addArrival } from './arrival-facts.ts';
 import type { Consent } from './current-migration.ts';
-import { isOff, type KeyEntry, newer, viewOf } from './entry.ts';
+import { correctsClock, isOff, type KeyEntry, newer, viewOf } from './entry.ts';
 import type { Arrival, Dated, Outcome, SwitchOff, UnusedStatement, Witness } from './facts.ts';
 import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
 import { type Ledger, Sightings } from './ledger.ts';
@@ -220,7 +220,8 @@ class RunFacts {
     const isAlone = plan.devices.length === 1 && workOf(plan).kind === 'destroy';
     const earlier = isAlone ? this.#ledger.devices.get(device.serial)?.by : undefined;
     const known = this.#ledger.noteDevice(device, earlier ?? this.#by, this.#isLeaving(device));
-    known.counted = newer(known.counted, { by: this.#by, at: this.#plannedAt, keys: inventory.keys });
+    const counted = { by: this.#by, at: this.#plannedAt, keys: inventory.keys };
+    known.counted = correctsClock(counted, known.counted?.at ?? 0) ? counted : newer(known.counted, counted);
   }
 
   #addLists(): void {

@@ -21,6 +21,15 @@ describe('run names', () => {
     expect([...names].sort()).toEqual(names);
   });
 
+  it.each([
+    ['20261122-101530-000fff', '20261122-101530-3e7'],
+    ['20271122-101530-3e7fff', '20271122-101531-000'],
+    ['99999999-999999-ffffff', '20261122-101530-3e7'],
+    ['pilot', '20261122-101530-3e7'],
+  ])('after the run %s begin with %s', (run, start) => {
+    expect(newRunId({ earlier: [run], now: () => new Date('2026-11-22T10:15:30.999Z') }).slice(0, -3)).toBe(start);
+  });
+
   it('differ, and are valid', () => {
     const names = new Set(Array.from({ length: 20 }, () => newRunId()));
     expect(names.size).toBeGreaterThan(15);
